@@ -110,7 +110,7 @@ class ImportClient implements TransactionListener {
             commit.setCommitOffset((minOffset(queue) + consumer.maxOffset(queue)) / 2);
             api.updateConsumerOffset(leader, commit, LIMIT_MS);
         }
-        MessageExt failed = pullAll(queue("Reborn", 0), "*").get(0);
+        MessageExt failed = pullAll(queue("Reborn", 0), "*").getFirst();
         api.consumerSendMessageBack(leader, BROKER, failed, "Readers", DEAD_LETTER_LEVEL, LIMIT_MS, 16);
         for (String group : groups()) {
             api.consumerSendMessageBack(leader, BROKER, failed, group, 1, LIMIT_MS, 16);
@@ -219,7 +219,7 @@ class ImportClient implements TransactionListener {
         ack.setTopic("Jobs");
         ack.setQueueId(0);
         ack.setOffset(0L);
-        ack.setExtraInfo(popped.get().getMsgFoundList().get(0).getProperty("POP_CK"));
+        ack.setExtraInfo(popped.get().getMsgFoundList().getFirst().getProperty("POP_CK"));
         var acked = new CompletableFuture<AckResult>();
         api.ackMessageAsync(leader, LIMIT_MS, new AckCallback() {
             public void onSuccess(AckResult result) { acked.complete(result); }

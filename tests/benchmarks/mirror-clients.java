@@ -81,7 +81,7 @@ class MirrorClients implements TransactionListener {
                 producer.send(message);
             }
             events.println("sent " + number);
-        } catch (Exception failure) {
+        } catch (Exception _) {
             events.println("failed " + number);
         }
         return kind;
@@ -93,7 +93,7 @@ class MirrorClients implements TransactionListener {
         consumer.setAwaitTerminationMillisWhenShutdown(10_000);
         consumer.subscribe(TOPIC, "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            MessageExt message = messages.get(0);
+            MessageExt message = messages.getFirst();
             long number = Long.parseLong(message.getKeys());
             // A message that was changed counts as missing.
             if (body(number).equals(new String(message.getBody())) && message.getTags().equals("Tag" + number % 3)) {

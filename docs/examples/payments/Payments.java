@@ -2,12 +2,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
-import java.io.IOException;
-import java.io.UncheckedIOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
-import java.util.List;
-import java.util.UUID;
+import module java.base;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -42,7 +37,7 @@ public class Payments implements TransactionListener {
         for (int count = 1; ; count++) {
             try {
                 till.sendMessageInTransaction(message("Payments", "payment-" + UUID.randomUUID()), count % 4 == 0);
-            } catch (MQClientException error) {
+            } catch (MQClientException _) {
                 // No local transaction has run, so the customer is told to pay again.
             }
             Thread.sleep(200);
@@ -69,14 +64,14 @@ public class Payments implements TransactionListener {
         var consumer = new DefaultMQPushConsumer("receipts");
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe("Payments", "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) ->
-            sendReceipt(receipts, messages.get(0).getKeys())
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) ->
+            sendReceipt(receipts, messages.getFirst().getKeys())
                 ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS
                 : ConsumeConcurrentlyStatus.RECONSUME_LATER);
         try {
             consumer.start();
             return true;
-        } catch (IllegalStateException error) {
+        } catch (IllegalStateException _) {
             // No name server has answered within 3 s.
             return false;
         }
@@ -91,7 +86,7 @@ public class Payments implements TransactionListener {
             // Stands for rendering the receipt.
             Thread.sleep(100);
             receipts.send(message("Receipts", payment));
-        } catch (Exception error) {
+        } catch (Exception _) {
             return false;
         }
         append("receipts", payment + "\n");

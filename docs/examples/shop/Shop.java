@@ -2,12 +2,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
-import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
-import java.util.List;
-import java.util.UUID;
-import java.util.concurrent.Executors;
+import module java.base;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -48,7 +43,7 @@ public class Shop {
         try {
             producer.send(new Message("Orders", "placed", order, order.getBytes(UTF_8)));
             return true;
-        } catch (Exception error) {
+        } catch (Exception _) {
             return false;
         }
     }
@@ -58,8 +53,8 @@ public class Shop {
         var consumer = new DefaultMQPushConsumer("billing");
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe("Orders", "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            String order = messages.get(0).getKeys();
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
+            String order = messages.getFirst().getKeys();
             if (bugs.contains("commits-early")) {
                 background.execute(() -> book(order));
             } else if (!book(order)) {
@@ -87,7 +82,7 @@ public class Shop {
                 }
             }
             return true;
-        } catch (IOException | InterruptedException error) {
+        } catch (IOException | InterruptedException _) {
             return false;
         }
     }

@@ -35,7 +35,7 @@ final class GrpcPipe implements Pipe {
     public void send(byte[] body) throws InterruptedException {
         window.acquire();
         producer.sendAsync(provider.newMessageBuilder().setTopic(topic).setBody(body).build())
-            .whenComplete((receipt, failure) -> window.release());
+            .whenComplete((_, _) -> window.release());
     }
 
     @Override

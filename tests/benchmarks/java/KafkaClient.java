@@ -50,7 +50,7 @@ final class KafkaClient implements Client {
 
     @Override
     public void sendBatch(byte[] body, IntConsumer acknowledged) {
-        batching.send(new ProducerRecord<>(topic, body), (stored, error) -> {
+        batching.send(new ProducerRecord<>(topic, body), (_, error) -> {
             if (error == null) {
                 acknowledged.accept(1);
             } else {

@@ -66,7 +66,7 @@ final class RemotingPipe implements Pipe {
             consumer.setConsumeMessageBatchMaxSize(Client.POLL_MESSAGES);
         }
         consumer.subscribe(topic, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             messages.forEach(message -> listener.accept(ByteBuffer.wrap(message.getBody())));
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });

@@ -24,18 +24,18 @@ public final class Remoting {
 
     private static void startPlain(String nameServers, String topic) throws MQClientException {
         var consumer = subscribe(nameServers, topic);
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             messages.forEach(message -> Events.delivered(topic, bodyOf(message)));
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
         var producer = startProducer(nameServers, topic);
-        Events.produce(topic, (number, body) -> requireOk(producer.send(new Message(topic, body))));
+        Events.produce(topic, (_, body) -> requireOk(producer.send(new Message(topic, body))));
     }
 
     private static void startOrdered(String nameServers, String topic, int keys) throws MQClientException {
         var consumer = subscribe(nameServers, topic);
-        consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerOrderly) (messages, _) -> {
             messages.forEach(message -> Events.deliveredInOrder(topic, bodyOf(message), keys));
             return ConsumeOrderlyStatus.SUCCESS;
         });

@@ -67,7 +67,7 @@ final class Confirms {
                 CompletableFuture<Void> end = new CompletableFuture<>();
                 Channel channel = connection.createChannel();
                 channel.basicQos(WINDOW);
-                channel.basicConsume(QUEUE, (tag, delivery) -> {
+                channel.basicConsume(QUEUE, (_, delivery) -> {
                     int number = Integer.parseInt(new String(delivery.getBody(), UTF_8));
                     received.incrementAndGet(number);
                     unmarked.addAndGet(number, delivery.getEnvelope().isRedeliver() ? 0 : 1);
@@ -75,7 +75,7 @@ final class Confirms {
                     if (number == COUNT) {
                         end.complete(null);
                     }
-                }, (tag, cause) -> end.completeExceptionally(cause));
+                }, (_, cause) -> end.completeExceptionally(cause));
                 end.get();
             }
         });

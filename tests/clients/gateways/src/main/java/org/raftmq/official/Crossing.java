@@ -71,7 +71,7 @@ final class Crossing {
             message.putUserProperty("originMqttTopic", MQTT_TOPIC);
             producer.send(message);
         }, () -> {
-            Message message = consumer.poll(Gateways.LIMIT_MS).get(0);
+            Message message = consumer.poll(Gateways.LIMIT_MS).getFirst();
             equal(MQTT_TOPIC, message.getProperty("originMqttTopic"), "the topic");
             return new Received(ByteBuffer.wrap(message.getBody()), message.getProperties());
         });
@@ -93,7 +93,7 @@ final class Crossing {
             PROPERTIES.forEach(builder::addProperty);
             producer.send(builder.addProperty("originMqttTopic", MQTT_TOPIC).build());
         }, () -> {
-            var message = consumer.receive(1, limit).get(0);
+            var message = consumer.receive(1, limit).getFirst();
             consumer.ack(message);
             equal(MQTT_TOPIC, message.getProperties().get("originMqttTopic"), "the topic");
             return new Received(message.getBody(), message.getProperties());
@@ -104,7 +104,7 @@ final class Crossing {
         MqttAsyncClient client = new MqttAsyncClient("tcp://" + address, "crossing", new MemoryPersistence());
         client.connect().waitForCompletion(Gateways.LIMIT_MS);
         BlockingQueue<Received> received = new LinkedBlockingQueue<>();
-        IMqttMessageListener listener = (topic, message) -> {
+        IMqttMessageListener listener = (_, message) -> {
             Map<String, String> properties = new HashMap<>();
             message.getProperties().getUserProperties().forEach(it -> properties.put(it.getKey(), it.getValue()));
             received.add(new Received(ByteBuffer.wrap(message.getPayload()), properties));
@@ -126,8 +126,8 @@ final class Crossing {
         String queue = channel.queueDeclare().getQueue();
         channel.queueBind(queue, "amq.topic", "*.line.7");
         BlockingQueue<Received> received = new LinkedBlockingQueue<>();
-        channel.basicConsume(queue, true, (tag, delivery) -> received.add(
-            new Received(ByteBuffer.wrap(delivery.getBody()), delivery.getProperties().getHeaders())), tag -> { });
+        channel.basicConsume(queue, true, (_, delivery) -> received.add(
+            new Received(ByteBuffer.wrap(delivery.getBody()), delivery.getProperties().getHeaders())), _ -> { });
         var properties = new AMQP.BasicProperties.Builder().headers(new HashMap<>(PROPERTIES)).build();
         return new Client(body -> channel.basicPublish("amq.topic", MQTT_TOPIC.replace('/', '.'), properties, body),
             () -> Gateways.next(received));

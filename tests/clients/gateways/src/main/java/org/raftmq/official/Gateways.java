@@ -142,7 +142,7 @@ public final class Gateways {
 
     public static void main(String[] arguments) throws Exception {
         // After a failure outside a case, the clients' threads would keep the process alive until the suite's limit.
-        Thread.currentThread().setUncaughtExceptionHandler((thread, failure) -> {
+        Thread.currentThread().setUncaughtExceptionHandler((_, failure) -> {
             failure.printStackTrace();
             Runtime.getRuntime().halt(1);
         });

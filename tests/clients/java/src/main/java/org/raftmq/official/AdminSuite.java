@@ -52,7 +52,7 @@ final class AdminSuite {
                 return false;
             }
         });
-        MessageQueue queue = producer.fetchPublishMessageQueues(topic).get(0);
+        MessageQueue queue = producer.fetchPublishMessageQueues(topic).getFirst();
         for (int n = 0; n < 10; n++) {
             SendResult result = producer.send(new Message(topic, ("b" + n).getBytes(UTF_8)), queue);
             Cases.equal((long) n, result.getQueueOffset(), "queue offset");
@@ -122,7 +122,7 @@ final class AdminSuite {
         Cases.await(120_000, "the topic is gone", () -> {
             try {
                 return !admin.fetchAllTopicList().getTopicList().contains(doomed);
-            } catch (Exception problem) {
+            } catch (Exception _) {
                 return false;
             }
         });

@@ -58,7 +58,7 @@ final class ConsumerSuite {
         for (int n = 0; n < count; n++) {
             Message message = new Message(topic, "T", ("kind " + n).getBytes(UTF_8));
             sent.add(producer.send(
-                    message, (queues, m, key) -> queues.get((Integer) key % queues.size()), n)
+                    message, (queues, _, key) -> queues.get((Integer) key % queues.size()), n)
                     .getMsgId());
         }
     }
@@ -213,8 +213,8 @@ final class ConsumerSuite {
             again.addAll(consumer.poll(1_000));
             return !again.isEmpty();
         });
-        Cases.equal(one.getQueueId(), again.get(0).getQueueId(), "queue of the seek");
-        Cases.equal(3L, again.get(0).getQueueOffset(), "first offset after the seek");
+        Cases.equal(one.getQueueId(), again.getFirst().getQueueId(), "queue of the seek");
+        Cases.equal(3L, again.getFirst().getQueueOffset(), "first offset after the seek");
         consumer.shutdown();
     }
 

@@ -149,7 +149,7 @@ final class FailoverSide {
         long now = System.currentTimeMillis();
         String place = group + "/" + message.getQueueId() + "/" + message.getQueueOffset();
         String id = message.getMsgId();
-        if (!places.computeIfAbsent(id, key -> ConcurrentHashMap.newKeySet()).add(place)) {
+        if (!places.computeIfAbsent(id, _ -> ConcurrentHashMap.newKeySet()).add(place)) {
             deliveredAgain.incrementAndGet();
             return;
         }

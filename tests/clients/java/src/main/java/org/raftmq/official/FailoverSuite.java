@@ -74,7 +74,7 @@ final class FailoverSuite {
                     lastAck = now;
                 }
                 Thread.sleep(1);
-            } catch (Exception problem) {
+            } catch (Exception _) {
                 refused.incrementAndGet();
                 pause();
             }

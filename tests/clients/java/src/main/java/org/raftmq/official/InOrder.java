@@ -42,7 +42,7 @@ final class InOrder {
         consumer.setSuspendCurrentQueueTimeMillis(10);
         consumer.setConsumeMessageBatchMaxSize(1);
         consumer.registerMessageListener((MessageListenerOrderly) (messages, context) ->
-                consume(consumer, messages.get(0), context));
+                consume(consumer, messages.getFirst(), context));
         consumer.start();
     }
 

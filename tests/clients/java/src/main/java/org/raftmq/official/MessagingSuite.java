@@ -162,7 +162,7 @@ final class MessagingSuite {
         MessageQueue queue = producer.fetchPublishMessageQueues(topic).get(2);
         for (int n = 0; n < 20; n++) {
             SendResult result = producer.send(
-                    message("TagF", n), (queues, message, key) -> (MessageQueue) key, queue);
+                    message("TagF", n), (_, _, key) -> (MessageQueue) key, queue);
             Cases.equal(queue, result.getMessageQueue(), "queue");
             Cases.check(result.getQueueOffset() > previous, "queue offsets grow");
             previous = result.getQueueOffset();

@@ -92,8 +92,8 @@ final class NamespaceSuite {
         // The client changes the message when it sends it back.
         Map<Integer, String> topics = new ConcurrentHashMap<>();
         consumer.subscribe(topic, "Fails");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-            topics.put(messages.get(0).getReconsumeTimes(), messages.get(0).getTopic());
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
+            topics.put(messages.getFirst().getReconsumeTimes(), messages.getFirst().getTopic());
             return ConsumeConcurrentlyStatus.RECONSUME_LATER;
         });
         consumer.start();
@@ -135,9 +135,9 @@ final class NamespaceSuite {
     private void replied() throws Exception {
         DefaultMQPushConsumer consumer = within(OURS, cluster.consumer(group + "_answering"));
         consumer.subscribe(topic, "Question");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             try {
-                producer.send(MessageUtil.createReplyMessage(messages.get(0), "yes".getBytes(UTF_8)));
+                producer.send(MessageUtil.createReplyMessage(messages.getFirst(), "yes".getBytes(UTF_8)));
             } catch (Exception problem) {
                 problem.printStackTrace();
             }

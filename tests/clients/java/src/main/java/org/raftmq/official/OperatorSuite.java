@@ -103,7 +103,7 @@ final class OperatorSuite {
     }
 
     private void producers() throws Exception {
-        String leader = Cluster.leaders(admin).get(0);
+        String leader = Cluster.leaders(admin).getFirst();
         Cases.await(120_000, "the producer's heartbeat", () -> {
             try {
                 var groups = admin.getAllProducerInfo(leader).getData();
@@ -115,7 +115,7 @@ final class OperatorSuite {
     }
 
     private void allProgress() throws Exception {
-        String leader = Cluster.leaders(admin).get(0);
+        String leader = Cluster.leaders(admin).getFirst();
         Cases.await(120_000, "the group's progress", () -> {
             try {
                 var list = admin.fetchConsumeStatsInBroker(leader, false, 5_000);

@@ -58,7 +58,7 @@ final class PopSuite {
             DefaultMQPushConsumer consumer = cluster.consumer(group);
             method(DefaultMQPushConsumer.class, "setClientRebalance").invoke(consumer, false);
             consumer.subscribe(topic, "*");
-            consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
                 boolean fails = false;
                 for (MessageExt message : messages) {
                     String body = new String(message.getBody(), UTF_8);

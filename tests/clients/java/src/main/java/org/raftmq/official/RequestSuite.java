@@ -35,12 +35,12 @@ final class RequestSuite {
 
     void run(Cases cases) throws Exception {
         // Only one group has the topic, and the requester is connected to that group only. Replies go to all groups.
-        admin.createAndUpdateTopicConfig(Cluster.leaders(admin).get(0), new TopicConfig(topic, 2, 2, 6));
+        admin.createAndUpdateTopicConfig(Cluster.leaders(admin).getFirst(), new TopicConfig(topic, 2, 2, 6));
         consumer.subscribe(topic, "Question");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             try {
-                String body = "re: " + new String(messages.get(0).getBody(), UTF_8);
-                replier.send(MessageUtil.createReplyMessage(messages.get(0), body.getBytes(UTF_8)));
+                String body = "re: " + new String(messages.getFirst().getBody(), UTF_8);
+                replier.send(MessageUtil.createReplyMessage(messages.getFirst(), body.getBytes(UTF_8)));
             } catch (Exception problem) {
                 problem.printStackTrace();
             }

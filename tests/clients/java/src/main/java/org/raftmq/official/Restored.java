@@ -134,7 +134,7 @@ final class Restored {
         configure(consumer);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "*");
-        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             messages.forEach(take);
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });

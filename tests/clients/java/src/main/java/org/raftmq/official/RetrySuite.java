@@ -56,9 +56,9 @@ final class RetrySuite {
         @Override
         public ConsumeConcurrentlyStatus consumeMessage(
                 List<MessageExt> messages, ConsumeConcurrentlyContext context) {
-            MessageExt message = messages.get(0);
+            MessageExt message = messages.getFirst();
             firstAtMs.putIfAbsent(message.getMsgId(), System.currentTimeMillis());
-            deliveries.computeIfAbsent(message.getMsgId(), id -> new CopyOnWriteArrayList<>())
+            deliveries.computeIfAbsent(message.getMsgId(), _ -> new CopyOnWriteArrayList<>())
                     .add(message);
             int level = rule.applyAsInt(message);
             if (level == SUCCEEDS) {

@@ -51,7 +51,7 @@ final class Stage {
         consumer.setConsumeThreadMin(16);
         consumer.subscribe(from, "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (inputs, context) -> {
-            MessageExt input = inputs.get(0);
+            MessageExt input = inputs.getFirst();
             boolean isDone = ledger == null
                 ? sendOutput(input)
                 : ledger.consumeMessage(inputs, context) == ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
@@ -95,7 +95,7 @@ final class Stage {
 
     private boolean send(Message output, MessageExt input) {
         try {
-            producer.send(output, (queues, message, unused) -> beside(input, queues), null);
+            producer.send(output, (queues, _, _) -> beside(input, queues), null);
             return true;
         } catch (Exception problem) {
             System.err.println(problem);

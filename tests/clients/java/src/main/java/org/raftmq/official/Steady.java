@@ -150,7 +150,7 @@ final class Steady {
         started.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         started.setAwaitTerminationMillisWhenShutdown(LIMIT_MS);
         started.subscribe(of, "*");
-        started.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+        started.registerMessageListener((MessageListenerConcurrently) (messages, _) -> {
             messages.forEach(take);
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
@@ -181,7 +181,7 @@ final class Steady {
     private void take(MessageExt message) {
         String body = new String(message.getBody(), UTF_8);
         String place = message.getBrokerName() + "/" + message.getQueueId() + "/" + message.getQueueOffset();
-        if (!places.computeIfAbsent(body, key -> ConcurrentHashMap.newKeySet()).add(place)) {
+        if (!places.computeIfAbsent(body, _ -> ConcurrentHashMap.newKeySet()).add(place)) {
             deliveredAgain.incrementAndGet();
         } else if (body.endsWith("plain")) {
             consumeWaitMs.accumulateAndGet(System.currentTimeMillis() - message.getBornTimestamp(), Math::max);
@@ -261,11 +261,11 @@ final class Steady {
             }
             return null;
         };
-        ExecutorService threads = Executors.newFixedThreadPool(RATE_THREADS);
-        for (Future<Void> thread : threads.invokeAll(Collections.nCopies(RATE_THREADS, sending))) {
-            thread.get();
+        try (ExecutorService threads = Executors.newFixedThreadPool(RATE_THREADS)) {
+            for (Future<Void> thread : threads.invokeAll(Collections.nCopies(RATE_THREADS, sending))) {
+                thread.get();
+            }
         }
-        threads.shutdown();
         return sent.get() / RATE_SECONDS;
     }
 

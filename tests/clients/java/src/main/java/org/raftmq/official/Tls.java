@@ -33,7 +33,7 @@ public final class Tls {
         cases.run("a consumer gets it all over TLS", () -> {
             DefaultMQPushConsumer consumer = cluster.consumer("secured-consumers");
             consumer.subscribe(TOPIC, "*");
-            MessageListenerConcurrently listener = (messages, context) -> {
+            MessageListenerConcurrently listener = (messages, _) -> {
                 messages.forEach(message -> received.add(new String(message.getBody(), StandardCharsets.UTF_8)));
                 return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             };

@@ -38,7 +38,7 @@ public final class VipChannel {
             consumer.setNamesrvAddr(nameServers);
             consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
             consumer.subscribe(TOPIC, "*");
-            MessageListenerConcurrently listener = (messages, context) -> {
+            MessageListenerConcurrently listener = (messages, _) -> {
                 messages.forEach(message -> received.add(new String(message.getBody(), StandardCharsets.UTF_8)));
                 return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             };

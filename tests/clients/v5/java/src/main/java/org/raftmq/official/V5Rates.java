@@ -69,12 +69,12 @@ final class V5Rates {
             }
             return messages;
         };
-        ExecutorService pool = Executors.newFixedThreadPool(threads);
         long messages = 0;
-        for (Future<Long> counted : pool.invokeAll(Collections.nCopies(threads, repeated))) {
-            messages += counted.get();
+        try (ExecutorService pool = Executors.newFixedThreadPool(threads)) {
+            for (Future<Long> counted : pool.invokeAll(Collections.nCopies(threads, repeated))) {
+                messages += counted.get();
+            }
         }
-        pool.shutdown();
         return messages * 1e9 / (System.nanoTime() - beginNs);
     }
 }

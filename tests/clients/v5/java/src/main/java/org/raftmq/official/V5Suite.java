@@ -354,8 +354,8 @@ final class V5Suite {
     private void anExclusiveLiteTopicChangesHands() throws Exception {
         String group = "LiteExclusive" + SUFFIX;
         Cases.ask("ADMIN updateSubGroup -c RaftCluster -g " + group + " --attributes +lite.sub.model=Exclusive");
-        LitePushConsumer first = litePush(group, message -> ConsumeResult.SUCCESS);
-        LitePushConsumer second = litePush(group, message -> ConsumeResult.SUCCESS);
+        LitePushConsumer first = litePush(group, _ -> ConsumeResult.SUCCESS);
+        LitePushConsumer second = litePush(group, _ -> ConsumeResult.SUCCESS);
         first.subscribeLite("session");
         first.subscribeLite("another");
         second.subscribeLite("session");
@@ -411,7 +411,7 @@ final class V5Suite {
             .setSubscriptionExpressions(Map.of(TOPIC, FilterExpression.SUB_ALL))
             .setMessageListener(message -> {
                 int attempt = message.getDeliveryAttempt();
-                attempts.computeIfAbsent(message.getMessageId().toString(), id -> new CopyOnWriteArrayList<>()).add(attempt);
+                attempts.computeIfAbsent(message.getMessageId().toString(), _ -> new CopyOnWriteArrayList<>()).add(attempt);
                 boolean fails = attempt == 1 && message.getTag().orElse("").equals("Fails");
                 return fails ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
             })
@@ -450,7 +450,7 @@ final class V5Suite {
                     long now = System.nanoTime();
                     longest.accumulateAndGet(now - last, Math::max);
                     last = now;
-                } catch (Exception problem) {
+                } catch (Exception _) {
                     refused.incrementAndGet();
                 }
             }
