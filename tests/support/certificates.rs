@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
 
 /// A test CA. Its own certificate and the ones it issues are files in a directory.
 pub struct Authority {
@@ -19,6 +19,8 @@ impl Authority {
         // OpenSSL treats a certificate with the same name as its issuer as self-signed.
         parameters.distinguished_name.push(DnType::CommonName, name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // Python's strict verification requires this, and the key identifier in `sign`.
+        parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         let key = KeyPair::generate().unwrap();
         let file = directory.join(format!("{name}.crt"));
         fs::write(&file, parameters.self_signed(&key).unwrap().pem()).unwrap();
@@ -31,6 +33,7 @@ impl Authority {
         let key = KeyPair::generate().unwrap();
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
         parameters.distinguished_name.push(DnType::CommonName, name);
+        parameters.use_authority_key_identifier_extension = true;
         let certificate = parameters.signed_by(&key, &self.issuer).unwrap();
         let file = |ending| self.directory.join(format!("{name}.{ending}"));
         let files = (file("crt"), file("key"));
