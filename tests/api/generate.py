@@ -50,7 +50,7 @@ def is_closed(item: Json) -> bool:
 class Crate:
     """The public items of one crate, and how a program names them."""
 
-    def __init__(self, file: Path, release: "Release") -> None:
+    def __init__(self, file: Path, release: Release) -> None:
         self.data = json.loads(file.read_text(encoding="utf-8"))
         if self.data["format_version"] != FORMAT_VERSION:
             sys.exit(f"{file} is not in rustdoc's format {FORMAT_VERSION}: make it with Rust 1.100")
