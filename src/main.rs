@@ -648,8 +648,11 @@ mod tests {
         assert_eq!(broker.namesrv_addr.as_deref(), Some("h:1;i:2"));
         assert!(broker.print_important && !broker.print);
         let parsed = parse("mqnamesrv -c n.conf -p").unwrap();
-        assert!(matches!(parsed.command, Command::Namesrv(NamesrvArgs { print: true, .. })));
-        assert!(matches!(parse("mqadmin clusterList -n h:1").unwrap().command, Command::Admin(_)));
+        std::assert_matches!(parsed.command, Command::Namesrv(NamesrvArgs { print: true, .. }));
+        std::assert_matches!(
+            parse("mqadmin clusterList -n h:1").unwrap().command,
+            Command::Admin(_)
+        );
         for words in [
             "raftmq admin electMaster -a h:1 -b 2 -bn b -c c",
             "mqadmin electMaster -bn b -b 2 -c c -a h:1",
@@ -660,7 +663,7 @@ mod tests {
             };
             assert_eq!((elect.broker_name.as_str(), elect.broker_id), ("b", 2));
         }
-        assert!(matches!(parse("raftmq quickstart").unwrap().command, Command::Quickstart(_)));
+        std::assert_matches!(parse("raftmq quickstart").unwrap().command, Command::Quickstart(_));
         assert!(parse("raftmq").is_err());
     }
 

@@ -96,7 +96,7 @@ fn reading_an_unreadable_mapped_page_exits_with_code_9_and_records_the_page() {
     let damaged = reader.damaged();
     assert!((1..=6).contains(&damaged.len()), "those of the page, before a search: {damaged:?}");
     let refused = reader.read(raft_log::Position(LOST_OFFSET), 10);
-    assert!(matches!(refused, Err(LogError::Corrupt { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(LogError::Corrupt { .. }), "{refused:?}");
     assert!(note.exists());
 }
 
@@ -307,6 +307,6 @@ fn the_simulated_disk_reports_a_bus_error_and_records_the_page() {
     let log = open(disk.clone(), dir);
     assert!(!log.reader().damaged().is_empty(), "it was noted");
     let refused = log.reader().read(position, 10);
-    assert!(matches!(refused, Err(LogError::Corrupt { .. })), "{refused:?}");
+    std::assert_matches!(refused, Err(LogError::Corrupt { .. }), "{refused:?}");
     assert_eq!(disk.take_bus_error(), None, "nobody touched it again");
 }

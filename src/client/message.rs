@@ -441,7 +441,7 @@ mod tests {
     #[test]
     fn invalid_property_values_and_topic_names_are_rejected() {
         let bad = Message::new("T", "b").with_property("a", "x\u{1}y");
-        assert!(matches!(bad.encode_properties("I"), Err(ClientError::IllegalMessage(_))));
+        std::assert_matches!(bad.encode_properties("I"), Err(ClientError::IllegalMessage(_)));
         assert!(Message::new("no spaces", "b").encode_properties("I").is_err());
         assert!(Message::new("T", "b").with_property("a", "").encode_properties("I").is_err());
     }

@@ -435,7 +435,7 @@ mod tests {
         assert!(route.publish.iter().all(|queue| queue.broker_name == "b"));
         assert_eq!((route.publish.len(), route.subscribe.len()), (8, 16));
         assert_eq!(route.leader("b").unwrap(), "h:1");
-        assert!(matches!(route.leader("a"), Err(ClientError::NoLeader(_))));
+        std::assert_matches!(route.leader("a"), Err(ClientError::NoLeader(_)));
         assert_eq!(route.any_addresses().collect::<Vec<_>>(), ["h:1", "h:2"]);
         let leaderless = TopicRoute::new("T", data(&[("a", &[(1, "h:2")])]), false, 1);
         assert_eq!(leaderless.publish.len(), 8);

@@ -219,7 +219,7 @@ async fn a_send_times_out_with_a_no_leader_error_if_no_leader_is_elected() {
     match timeout(LIMIT, sent).await.unwrap() {
         Err(ClientError::Budget { attempts, last, .. }) => {
             assert!(attempts > 2, "only {attempts} attempts");
-            assert!(matches!(*last, ClientError::NoLeader(_)), "{last}");
+            std::assert_matches!(*last, ClientError::NoLeader(_), "{last}");
         }
         other => panic!("{other:?}"),
     }
@@ -242,7 +242,7 @@ async fn a_producer_does_not_retry_a_send_rejected_with_message_illegal() {
     assert_eq!(error.code(), Some(response::MESSAGE_ILLEGAL));
     assert_eq!(*attempts.lock(), 1);
     let error = producer.send(&Message::new("Unknown", "body")).await.unwrap_err();
-    assert!(matches!(error, ClientError::NoRoute(_)), "{error}");
+    std::assert_matches!(error, ClientError::NoRoute(_), "{error}");
 }
 
 fn record(offset: i64, tag: &str, body: &str) -> Bytes {
@@ -541,7 +541,10 @@ async fn a_known_route_is_kept_while_a_restarted_name_server_has_only_the_templa
     let routes = &client.shared.routes;
     let known = routes.for_sending(TOPIC).await.unwrap();
     *is_ready.lock() = false;
-    assert!(matches!(routes.refresh(TOPIC, known.generation).await, Err(ClientError::NotReady(_))));
+    std::assert_matches!(
+        routes.refresh(TOPIC, known.generation).await,
+        Err(ClientError::NotReady(_))
+    );
     assert!(Arc::ptr_eq(&routes.for_sending(TOPIC).await.unwrap(), &known));
 }
 

@@ -56,7 +56,7 @@ fn existing_dledger_config_files_load_unchanged() {
         let log = format!("/data/rmqstore/node0{member}/dledger-n{member}");
         assert_eq!(config.store_path_dledger_commit_log, Path::new(&log));
         for finding in findings(&dledger_file(member)) {
-            assert!(matches!(finding, Finding::NoEffect { missed: false, .. }), "{finding:?}");
+            std::assert_matches!(finding, Finding::NoEffect { missed: false, .. }, "{finding:?}");
         }
     }
 }
@@ -364,12 +364,15 @@ fn unknown_ignored_and_duplicate_keys_get_distinct_warnings() {
             _ => false,
         })
     };
-    assert!(matches!(of("brokerRole"), Some(Finding::NoEffect { missed: false, .. })));
-    assert!(matches!(of("enableCompaction"), Some(Finding::NoEffect { missed: true, .. })));
-    assert!(matches!(of("brokrName"), Some(Finding::Unknown { similar: Some("brokerName"), .. })));
-    assert!(matches!(of("frobnicate"), Some(Finding::Unknown { similar: None, .. })));
+    std::assert_matches!(of("brokerRole"), Some(Finding::NoEffect { missed: false, .. }));
+    std::assert_matches!(of("enableCompaction"), Some(Finding::NoEffect { missed: true, .. }));
+    std::assert_matches!(
+        of("brokrName"),
+        Some(Finding::Unknown { similar: Some("brokerName"), .. })
+    );
+    std::assert_matches!(of("frobnicate"), Some(Finding::Unknown { similar: None, .. }));
     assert!(found.contains(&Finding::Duplicate { key: "a".to_owned() }));
-    assert!(matches!(findings(&with("brokerName=b"))[..], [.., Finding::NamesDiffer { .. }]));
+    std::assert_matches!(findings(&with("brokerName=b"))[..], [.., Finding::NamesDiffer { .. }]);
     let path = "\"/data/store\"";
     let whole = Warning::TakenWhole { key: "storePathRootDir".to_owned(), value: path.to_owned() };
     assert!(warnings(&with(&format!("storePathRootDir={path}"))).contains(&whole));
@@ -599,5 +602,5 @@ fn the_legacy_config_api_warns_about_keys_it_does_not_support() {
     let properties = Properties::parse("cleanFileForciblyEnable=false").unwrap();
     let (_, findings) =
         crate::released::BrokerConfig::from_properties(&properties, &Environment::fixed()).unwrap();
-    assert!(matches!(findings[..], [Finding::NoEffect { missed: true, .. }]), "{findings:?}");
+    std::assert_matches!(findings[..], [Finding::NoEffect { missed: true, .. }], "{findings:?}");
 }

@@ -54,5 +54,5 @@ async fn an_admin_route_lookup_waits_for_the_name_servers_startup_grace_period()
     let server = NameServer::start(NamesrvConfig::from_text(&text).unwrap(), None).await.unwrap();
     let client = Client::start(ClientOptions::new(&server.local_addr().to_string())).await.unwrap();
     let route = Admin::new(&client).route("Missing").await;
-    assert!(matches!(route, Err(ClientError::NoRoute(_))), "{route:?}");
+    std::assert_matches!(route, Err(ClientError::NoRoute(_)), "{route:?}");
 }

@@ -68,7 +68,7 @@ pub fn mqtt_at(address: SocketAddr, connect: mqtt::Connect<'_>) -> Mqtt {
     poll::until("MQTT is served", LIMIT, || {
         let mut link = Link::over(TcpStream::connect(address).unwrap(), mqtt::decode);
         let answer = link.ask(&connect.encode())?;
-        assert!(matches!(answer, mqtt::Packet::Connected(_)), "{answer:?}");
+        std::assert_matches!(answer, mqtt::Packet::Connected(_), "{answer:?}");
         Some(link)
     })
 }

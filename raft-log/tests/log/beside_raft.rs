@@ -117,5 +117,5 @@ fn a_range_read_ignores_corruption_after_its_last_entry() {
     damage(&log, dir.path(), 5);
     let read = |last| log.reader().entries_between(LogIndex(2), LogIndex(last), usize::MAX);
     assert_eq!(read(4).unwrap().len(), 3);
-    assert!(matches!(read(5), Err(LogError::Corrupt { .. })));
+    std::assert_matches!(read(5), Err(LogError::Corrupt { .. }));
 }

@@ -118,7 +118,7 @@ fn opening_a_log_fails_if_a_data_directory_is_missing_or_belongs_to_another_memb
     let refusal = |disk: &SimDisk, directories: &Directories| {
         let before = disk.contents();
         let error = attach(disk, directories).err().unwrap();
-        assert!(matches!(error, LogError::WrongIdentity { .. }), "{error}");
+        std::assert_matches!(error, LogError::WrongIdentity { .. }, "{error}");
         let mut after = disk.contents();
         after.retain(|name, _| before.contains_key(name) || !Path::new(name).ends_with("lock"));
         assert_eq!(after, before);

@@ -141,14 +141,14 @@ fn a_bit_flip_is_detected_or_harmless_and_never_truncates_the_log() {
                 match whole {
                     Ok(whole) => assert_eq!(whole.len() as u64, log.last_index().0),
                     Err(error) => {
-                        assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
+                        std::assert_matches!(error, LogError::Corrupt { .. }, "{error}");
                         found += 1;
                     }
                 }
                 assert!(log.last_index().0 >= 20, "a flip at {position} cut the log");
             }
             Err(error) => {
-                assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
+                std::assert_matches!(error, LogError::Corrupt { .. }, "{error}");
                 found += 1;
             }
         }

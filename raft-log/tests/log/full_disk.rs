@@ -53,7 +53,7 @@ fn entries_that_hit_a_full_disk_are_written_once_space_is_freed() {
         let last = log.last_index().0;
         if let Err(error) = filled {
             refused += 1;
-            assert!(matches!(error, LogError::NoSpace { .. }), "{error}");
+            std::assert_matches!(error, LogError::NoSpace { .. }, "{error}");
             assert!(log.check_space().is_err() && !log.has_reserve());
             assert!(log.durable_index().0 < last, "it said that entry {last} found no room");
             assert!(log.begin_sync().wait().is_err(), "there is none yet");
@@ -114,7 +114,7 @@ fn conflicting_raft_entries_can_be_overwritten_on_a_full_disk() {
             let newer = [Entry { term: 2, ..entry(from) }];
             disk.set_slices_alive(is_read);
             if let Err(error) = log.append(&newer) {
-                assert!(matches!(error, LogError::NoSpace { .. }), "{error}");
+                std::assert_matches!(error, LogError::NoSpace { .. }, "{error}");
                 assert!(is_read, "with {room_bytes} bytes at first: only a copy takes room");
                 assert!(log.append(&newer).is_err(), "somebody still reads");
                 waited += 1;
@@ -168,7 +168,7 @@ fn a_snapshot_is_installed_on_a_full_disk() {
                 save_snapshot(&disk, &log);
             }
             if let Err(error) = log.install_snapshot(&donated) {
-                assert!(matches!(error, LogError::NoSpace { .. }), "{error}");
+                std::assert_matches!(error, LogError::NoSpace { .. }, "{error}");
                 assert!(!has_snapshot, "the first segment gives way");
                 assert_whole(&log, last);
                 waited += 1;

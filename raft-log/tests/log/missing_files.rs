@@ -92,7 +92,7 @@ fn entries_of_another_log_are_refused_and_leave_no_file() {
     let changes: [fn(&mut raft::eraftpb::Entry); 3] =
         [|it| it.term += 1, |it| it.index += 1, |it| it.data = vec![0; 60_000].into()];
     for change in changes {
-        assert!(matches!(refill(&log, 1, change), Err(RefillError::OtherLog)));
+        std::assert_matches!(refill(&log, 1, change), Err(RefillError::OtherLog));
         assert_eq!(
             (log.first_position(), &disk.list(Path::new(DIR)).unwrap()),
             (start_of(3), &files)

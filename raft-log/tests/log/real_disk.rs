@@ -90,7 +90,7 @@ fn entry_positions_are_predictable_from_payload_sizes() {
     assert_eq!(stored.len(), 40);
     assert!(stored.iter().all(|held| held.payload == payload(held.index.0, 1)));
     assert_eq!(reader.entries_from(Position(0), 1).unwrap().len(), 1);
-    assert!(matches!(reader.read(at, 1), Err(LogError::Unavailable { .. })));
+    std::assert_matches!(reader.read(at, 1), Err(LogError::Unavailable { .. }));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_snapshot_allows_compaction_and_installs_on_another_member() {
     let tail = log.tail();
     assert_eq!(log.compact_to(tail).unwrap(), boundary.position);
     assert_eq!(log.first_index().unwrap(), boundary.index.0 + 1);
-    assert!(matches!(reader.read(Position(0), 1), Err(LogError::Compacted { .. })));
+    std::assert_matches!(reader.read(Position(0), 1), Err(LogError::Compacted { .. }));
     // Wait for the background thread, which removes the files and runs jobs in order.
     let (tell, told) = mpsc::channel();
     drop(disk.offload(Lane::Prepare, move || tell.send(()).unwrap()));

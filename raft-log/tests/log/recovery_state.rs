@@ -43,7 +43,7 @@ fn the_recovery_stage_is_updated_atomically_under_power_loss() {
         drop(log);
         disk.restart(Loss::Torn(call));
         let found = open(&disk).recovery_state();
-        assert!(matches!(found, RecoveryState::Lost | RecoveryState::Voter), "{found:?}");
+        std::assert_matches!(found, RecoveryState::Lost | RecoveryState::Voter, "{found:?}");
         assert!(changed.is_err() || found == RecoveryState::Voter, "call {call}");
     }
 }

@@ -104,7 +104,7 @@ fn a_lost_write_that_exposes_old_entries_in_a_recycled_segment_is_reported_as_co
     // As if the disk had lost the writes: entries that are whole, but of an earlier position.
     overwrite(&disk, 4, 0, &content(&disk, 2)[..20_000]);
     let refused = Log::open(disk, Path::new(DIR), options()).err();
-    assert!(matches!(refused, Some(LogError::Corrupt { .. })), "{refused:?}");
+    std::assert_matches!(refused, Some(LogError::Corrupt { .. }), "{refused:?}");
 }
 
 #[test]
@@ -121,9 +121,9 @@ fn a_recycled_segment_rejects_a_newer_format_in_its_trailer_but_not_in_leftover_
     assert!(inspect().unwrap().flaws.is_empty());
     assert_eq!(open(&disk, Path::new(DIR), 2).last_index(), last);
     overwrite(&disk, 4, MARK_AT as u64, &newer(&content(&disk, 4)[MARK_AT..][..24]));
-    assert!(matches!(inspect(), Err(LogError::NewerFormat { version: 7, .. })));
+    std::assert_matches!(inspect(), Err(LogError::NewerFormat { version: 7, .. }));
     let refused = Log::open(disk, Path::new(DIR), options()).err();
-    assert!(matches!(refused, Some(LogError::NewerFormat { version: 7, .. })), "{refused:?}");
+    std::assert_matches!(refused, Some(LogError::NewerFormat { version: 7, .. }), "{refused:?}");
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn scrub_detects_corrupt_entries_and_blocks_their_reads_until_repair() {
         let reader = log.reader();
         let position = reader.position_of(LogIndex(index)).unwrap();
         let corrupt =
-            |error: LogError| assert!(matches!(error, LogError::Corrupt { .. }), "{error}");
+            |error: LogError| std::assert_matches!(error, LogError::Corrupt { .. }, "{error}");
         corrupt(reader.read(position, 8).unwrap_err());
         corrupt(reader.entries_from(position, 1).unwrap_err());
         let waits = log.entries(index, index + 1, None, GetEntriesContext::empty(true));
@@ -93,7 +93,7 @@ fn scrub_detects_corrupt_entries_and_blocks_their_reads_until_repair() {
 
         let other = Entry { term: entry(index).term + 1, ..entry(index) };
         let refused = now(reader.mend(other, LogIndex(ENTRIES))).unwrap_err();
-        assert!(matches!(refused, MendError::OtherEntry(LogIndex(named)) if named == index));
+        std::assert_matches!(refused, MendError::OtherEntry(LogIndex(named)) if named == index);
         assert_eq!(mend(&log, index).unwrap(), Mended::Whole);
         assert_eq!(disk.content(&path).unwrap(), before);
         assert!(reader.damaged().is_empty());

@@ -535,7 +535,7 @@ mod tests {
         let cut = &out[..out.len() - 1];
         let read: Vec<_> = records(cut).collect();
         assert!(read[0].is_ok());
-        assert!(matches!(read[1], Err(RecordError::Truncated { .. })));
+        std::assert_matches!(read[1], Err(RecordError::Truncated { .. }));
         assert_eq!(read.len(), 2);
     }
 

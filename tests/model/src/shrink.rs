@@ -51,6 +51,6 @@ mod tests {
     #[test]
     fn test_case_shrinking_keeps_only_one_of_several_items_that_trigger_the_same_failure() {
         let kept = shrunk(|items| items.contains(&20) && items.iter().any(|one| one % 7 == 1));
-        assert!(matches!(kept[..], [1 | 8 | 15, 20] | [20, 22 | 29]), "{kept:?}");
+        std::assert_matches!(kept[..], [1 | 8 | 15, 20] | [20, 22 | 29], "{kept:?}");
     }
 }

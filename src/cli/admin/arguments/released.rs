@@ -126,7 +126,7 @@ mod tests {
         let parse = |name| {
             AdminArgs::from_arg_matches(&parser.clone().try_get_matches_from(["admin", name])?)
         };
-        assert!(matches!(parse("topicList").unwrap().command, AdminCommand::TopicList(_)));
+        std::assert_matches!(parse("topicList").unwrap().command, AdminCommand::TopicList(_));
         assert!(parse("gatewayStatus").is_err());
     }
 }

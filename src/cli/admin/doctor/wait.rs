@@ -350,7 +350,7 @@ mod tests {
         );
 
         let on_one_machine = PolledState { facts: &healthy(), ..look }.is_machine_stoppable("h");
-        assert!(matches!(on_one_machine, Err(NotReady::ForGood(_))), "{on_one_machine:?}");
+        std::assert_matches!(on_one_machine, Err(NotReady::ForGood(_)), "{on_one_machine:?}");
     }
 
     #[test]
@@ -387,7 +387,7 @@ mod tests {
         let mut facts = healthy();
         facts.listed[0].remove("h:2");
         assert!(stoppable(&facts, 3).is_err());
-        assert!(matches!(stoppable(&facts, 4), Err(NotReady::ForGood(_))));
+        std::assert_matches!(stoppable(&facts, 4), Err(NotReady::ForGood(_)));
     }
 
     #[test]

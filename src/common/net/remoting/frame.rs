@@ -217,13 +217,13 @@ mod tests {
     #[test]
     fn frame_length_is_validated_before_allocation() {
         let mut buffer = BytesMut::from(&b"\x7F\xFF\xFF\xFF"[..]);
-        assert!(matches!(decode(&mut buffer, &LIMITS), Err(FrameError::TooLarge { .. })));
+        std::assert_matches!(decode(&mut buffer, &LIMITS), Err(FrameError::TooLarge { .. }));
         assert!(buffer.capacity() < 1024);
         let mut buffer = BytesMut::from(&b"\xFF\xFF\xFF\xFF"[..]);
-        assert!(matches!(
+        std::assert_matches!(
             decode(&mut buffer, &LIMITS),
             Err(FrameError::TooLarge { claimed: -1, .. })
-        ));
+        );
         let mut buffer = BytesMut::from(&b"\x00\x00\x00\x03"[..]);
         assert!(decode(&mut buffer, &LIMITS).is_err());
         // The length is allowed but the bytes did not arrive: the capacity stays that of a read
@@ -247,7 +247,7 @@ mod tests {
             FrameError::Tls
         );
         let mut proxy = BytesMut::from(&b"PROXY TCP4 1.2.3.4"[..]);
-        assert!(matches!(decode(&mut proxy, &LIMITS), Err(FrameError::TooLarge { .. })));
+        std::assert_matches!(decode(&mut proxy, &LIMITS), Err(FrameError::TooLarge { .. }));
     }
 
     #[test]
@@ -266,10 +266,10 @@ mod tests {
     fn a_header_longer_than_its_frame_or_of_unknown_type_is_rejected() {
         let mut frame = framed(0, br#"{"code":10}"#, b"");
         frame[7] += 1;
-        assert!(matches!(
+        std::assert_matches!(
             decode(&mut frame, &LIMITS),
             Err(FrameError::HeaderTooLarge { header_bytes: 12, .. })
-        ));
+        );
         let mut frame = framed(7, br#"{"code":10}"#, b"");
         assert_eq!(
             decode(&mut frame, &LIMITS).unwrap_err(),

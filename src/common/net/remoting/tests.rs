@@ -421,7 +421,7 @@ async fn a_refused_connection_returns_a_connect_error_with_the_address() {
     unused.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = unused.local_addr().unwrap().to_string();
     let outcome = client().invoke(&addr, RemotingCommand::request(ECHO), WAIT).await;
-    assert!(matches!(outcome, Err(InvokeError::Connect { addr: to, .. }) if to == addr));
+    std::assert_matches!(outcome, Err(InvokeError::Connect { addr: to, .. }) if to == addr);
 }
 
 #[tokio::test]

@@ -33,7 +33,7 @@ async fn a_failed_fsync_stops_the_member_and_nothing_more_is_acknowledged() {
     disk.fail_sync(1);
     // A background sync may have met the failure before the proposal arrived.
     let outcome = try_append(&cluster, 1, 100).await;
-    assert!(matches!(outcome, Err(Refusal::Unknown | Refusal::ShuttingDown)), "{outcome:?}");
+    std::assert_matches!(outcome, Err(Refusal::Unknown | Refusal::ShuttingDown), "{outcome:?}");
     let mut status = cluster.handle(1).status();
     within("the member's end", async { while status.changed().await.is_ok() {} }).await;
     let (late, _answer) = Append::new(101, 100);

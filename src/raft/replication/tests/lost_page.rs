@@ -77,6 +77,6 @@ async fn a_failed_sync_of_a_startup_repair_ends_the_start() {
     cluster.disk(hurt).fail_sync(1);
 
     let mended = timeout(AT_ONCE, mend_log(&log, LogIndex(0), &mut options)).await;
-    assert!(matches!(mended.expect("the repair is not retried"), Err(StartError::Log(_))));
+    std::assert_matches!(mended.expect("the repair is not retried"), Err(StartError::Log(_)));
     assert!(log.reader().check_writable().is_err());
 }

@@ -120,7 +120,7 @@ async fn a_sole_member_missing_its_base_snapshot_fails_startup_and_deletes_nothi
     cluster.kill(only).await;
     cluster.lose_snapshot(only, 4);
     let ended = cluster.mended_log(only).await.map(|_| ()).unwrap_err();
-    assert!(matches!(&ended, StartError::Log(LogError::Corrupt { .. })), "{ended}");
+    std::assert_matches!(&ended, StartError::Log(LogError::Corrupt { .. }), "{ended}");
     assert!(cluster.segment_file(only, 4).exists(), "nothing is removed");
 }
 
@@ -130,7 +130,7 @@ async fn a_sole_member_missing_a_segment_fails_startup_and_deletes_nothing() {
     cluster.kill(only).await;
     cluster.lose_segment(only, 2);
     let ended = cluster.mended_log(only).await.map(|_| ()).unwrap_err();
-    assert!(matches!(&ended, StartError::Log(LogError::Corrupt { .. })), "{ended}");
+    std::assert_matches!(&ended, StartError::Log(LogError::Corrupt { .. }), "{ended}");
     assert!(cluster.segment_file(only, 0).exists(), "nothing is removed");
     assert!(cluster.segment_file(only, 4).exists(), "nothing is removed");
 }
@@ -197,7 +197,7 @@ async fn an_unrepairable_log_gap_fails_startup_and_keeps_later_segments() {
     // The peers' logs start after the gap but before this log's end.
     cluster.compact(leader, &others, 5, 2000).await;
     let ended = cluster.mended_log(lost).await.map(|_| ()).unwrap_err();
-    assert!(matches!(&ended, StartError::Log(LogError::Corrupt { .. })), "{ended}");
+    std::assert_matches!(&ended, StartError::Log(LogError::Corrupt { .. }), "{ended}");
     assert!(cluster.segment_file(lost, 6).exists(), "nothing is removed");
 }
 

@@ -34,9 +34,9 @@ async fn expect_calm(cluster: &Cluster<HeldDisk>, leader: u64, value: &mut u64) 
         let at = Instant::now();
         // This read needs a round of heartbeats to a majority.
         let heard = timeout(ELECTION_TIMEOUT, cluster.handle(leader).read_index()).await;
-        assert!(matches!(heard, Ok(Ok(_))), "no answer to a heartbeat: {heard:?}");
+        std::assert_matches!(heard, Ok(Ok(_)), "no answer to a heartbeat: {heard:?}");
         let stored = timeout(ELECTION_TIMEOUT, cluster.append(leader, *value, 100)).await;
-        assert!(matches!(stored, Ok(Ok(_))), "not stored: {stored:?}");
+        std::assert_matches!(stored, Ok(Ok(_)), "not stored: {stored:?}");
         *value += 1;
         slowest = slowest.max(at.elapsed());
         for (id, member) in &cluster.members {

@@ -79,7 +79,7 @@ fn a_recovery_status_report_round_trips() {
     assert_eq!(decode(frame).unwrap(), parcel);
     let empty = PeerMessage { kind: STATUS_REPORT_KIND, ..Default::default() };
     let refused = decode(empty.encode_to_vec().into());
-    assert!(matches!(refused, Err(WireError::UnknownKind { value: STATUS_REPORT_KIND, .. })));
+    std::assert_matches!(refused, Err(WireError::UnknownKind { value: STATUS_REPORT_KIND, .. }));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn malformed_peer_messages_and_unknown_kinds_are_rejected() {
     assert!(decode(Bytes::from_static(b"\xff\xff\xff")).is_err());
     let unknown = PeerMessage { kind: 99, ..Default::default() };
     let refused = decode(unknown.encode_to_vec().into());
-    assert!(matches!(refused, Err(WireError::UnknownKind { value: 99, .. })));
+    std::assert_matches!(refused, Err(WireError::UnknownKind { value: 99, .. }));
 }
 
 #[test]

@@ -60,7 +60,7 @@ impl Broker {
         let (client, _) = self.connect_as(Connect::default());
         for message in messages {
             let answers = self.say(client, &message.encode());
-            assert!(matches!(answers[..], [Packet::Ack(_, _, 0)]), "{answers:?}");
+            std::assert_matches!(answers[..], [Packet::Ack(_, _, 0)], "{answers:?}");
             self.say(client, &mqtt::ack(PUBREL, message.id));
         }
         self.say(client, &mqtt::DISCONNECT);

@@ -320,7 +320,7 @@ mod tests {
     fn the_level_is_read_even_if_the_commands_do_not_decode() {
         let payload = forged(LEVEL_ESCAPE, &[&field(16)[..], &[0xff; 3]].concat());
         assert_eq!(level(&payload), 16);
-        assert!(matches!(parse_up_to(16, &payload), Err(PayloadError::Commands(_))));
+        std::assert_matches!(parse_up_to(16, &payload), Err(PayloadError::Commands(_)));
     }
 
     #[test]

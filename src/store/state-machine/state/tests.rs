@@ -258,7 +258,7 @@ fn the_list_of_skipped_invalid_log_entries_is_pruned_by_log_retention() {
 #[test]
 fn a_snapshot_of_another_format_is_refused() {
     assert_eq!(State::restore(&[]).unwrap_err(), SnapshotError::Format(0));
-    assert!(matches!(State::restore(&[0xff; 9]), Err(SnapshotError::Decode(_))));
+    std::assert_matches!(State::restore(&[0xff; 9]), Err(SnapshotError::Decode(_)));
 }
 
 #[derive(Debug, Clone)]

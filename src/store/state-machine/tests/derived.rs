@@ -215,7 +215,7 @@ fn a_checkpoint_of_a_newer_program_is_refused_and_kept() {
     disk.checkpoint.save(&sealed, LogIndex(10)).unwrap();
     let kept = disk.checkpoint.load();
     let refused = open(options(&disk, Arc::default())).err().unwrap();
-    assert!(matches!(refused, StoreError::NewerFormat { .. }), "{refused}");
+    std::assert_matches!(refused, StoreError::NewerFormat { .. }, "{refused}");
     let said = format!("format {format}, this program knows {}", format - 1);
     assert!(refused.to_string().contains(&said), "{refused}");
     assert_eq!(disk.checkpoint.load(), kept);

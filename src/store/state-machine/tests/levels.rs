@@ -47,7 +47,7 @@ fn a_newer_entry_after_the_checkpoint_fails_the_start() {
         disk.log.append(Term(2), Bytes::new());
         let kept = disk.checkpoint.load();
         let refused = open(options(&disk, Arc::default())).err().unwrap();
-        assert!(matches!(refused, StoreError::NewerFormat { .. }), "{refused}");
+        std::assert_matches!(refused, StoreError::NewerFormat { .. }, "{refused}");
         let said = format!("entry {}: it needs feature level {level},", newer.index);
         assert!(refused.to_string().contains(&said), "{refused}");
         assert_eq!(disk.checkpoint.load(), kept);

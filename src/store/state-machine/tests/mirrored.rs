@@ -68,7 +68,7 @@ fn mirroring_continues_across_a_feature_level_upgrade() {
     node.settle();
     let (needed, kinds) = last_entry(&node);
     assert_eq!(needed, level::QUEUE_BEGINS, "members of the release read it");
-    assert!(matches!(kinds[..], [Kind::CommitOffsets(_), Kind::ResetOffsets(_)]), "{kinds:?}");
+    std::assert_matches!(kinds[..], [Kind::CommitOffsets(_), Kind::ResetOffsets(_)], "{kinds:?}");
 
     node.command(Command::raise_level(level::OWN_MIRROR_COMMANDS));
     offer(&mut node, 0..40, &["too late"]);
@@ -76,7 +76,7 @@ fn mirroring_continues_across_a_feature_level_upgrade() {
     node.settle();
     let (needed, kinds) = last_entry(&node);
     assert_eq!(needed, level::OWN_MIRROR_COMMANDS);
-    assert!(matches!(kinds[..], [Kind::AdvanceMirror(_), Kind::BeginQueue(_)]), "{kinds:?}");
+    std::assert_matches!(kinds[..], [Kind::AdvanceMirror(_), Kind::BeginQueue(_)], "{kinds:?}");
 
     let mut node = Node::start(node.disk.log_only());
     offer(&mut node, 51..52, &["b"]);

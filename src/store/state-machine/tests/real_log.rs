@@ -101,7 +101,7 @@ fn send(queue_id: i32, body: &str) -> Proposal {
         create_topics: vec![Arc::new(TopicConfig::new("t", 4, 6))],
         messages: smallvec![message(body, "tag", "key")],
         queue_id,
-        reply: Box::new(|outcome| assert!(matches!(outcome, SendOutcome::Stored(_)))),
+        reply: Box::new(|outcome| std::assert_matches!(outcome, SendOutcome::Stored(_))),
     })
 }
 

@@ -66,7 +66,7 @@ fn a_transaction_commit_writes_one_entry_and_repeats_are_rejected() {
     assert_eq!(node.disk.log.entries().len(), before + 1);
     let not_open = TransactionOutcome::NotOpen;
     assert_eq!(outcomes.lock()[..2], [not_open.clone(), not_open.clone()]);
-    assert!(matches!(outcomes.lock()[2], TransactionOutcome::Done(Some(_))));
+    std::assert_matches!(outcomes.lock()[2], TransactionOutcome::Done(Some(_)));
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));
     node.settle();
     assert_eq!(outcomes.lock()[3], not_open, "nor afterwards");
@@ -140,7 +140,7 @@ fn a_transaction_can_commit_after_retention_only_if_its_half_message_was_reappen
     offer(&mut node, &outcomes, end(0), Some(("t", "first")));
     node.settle();
     assert_eq!(outcomes.lock()[1], TransactionOutcome::NotOpen);
-    assert!(matches!(outcomes.lock()[2], TransactionOutcome::Done(Some(_))));
+    std::assert_matches!(outcomes.lock()[2], TransactionOutcome::Done(Some(_)));
     assert_eq!(bodies(&node.fetch("t", 0, 0).records), ["first"]);
     assert_eq!(open_now(&node), []);
 }

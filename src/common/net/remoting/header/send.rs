@@ -418,9 +418,9 @@ mod tests {
         let read = SendHeader::decode(10, &fields).unwrap();
         assert_eq!((read.properties, read.batch, read.max_reconsume_times), ("", false, None));
         fields.insert("queueId", "x");
-        assert!(matches!(
+        std::assert_matches!(
             SendHeader::decode(10, &fields),
             Err(FieldError::Invalid { field: "queueId", .. })
-        ));
+        );
     }
 }
