@@ -4,7 +4,7 @@
 //! The test runs every reading command of `admin` on three nodes with three groups, while all nodes work and
 //! again right after one was killed or paused. The limit for a command is its time before the fault plus a
 //! constant, so a busy machine does not count as a hang. With `RAFTMQ_MQADMIN=1` the test also runs stock
-//! mqadmin 5.5.0 and prints its times without judging them.
+//! mqadmin 5.5.1 and prints its times without judging them.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -76,7 +76,7 @@ async fn no_admin_command_hangs_while_a_node_is_dead_or_paused() {
     nodes.process_mut(0).resume();
 
     print("admin", &ours);
-    print("mqadmin 5.5.0", &theirs);
+    print("mqadmin 5.5.1", &theirs);
     for consumer in clients.consumers {
         consumer.shutdown().await;
     }

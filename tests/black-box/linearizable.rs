@@ -38,7 +38,7 @@ fn each_linearizability_model_rejects_invalid_histories() {
 }
 
 fn prepare() {
-    prepared("java-5.5.0", &["java", "mvn", "go"]);
+    prepared("java-5.5.1", &["java", "mvn", "go"]);
 }
 
 fn folder() -> PathBuf {

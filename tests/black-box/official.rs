@@ -19,7 +19,7 @@ use crate::support::nodes::{GROUPS, Nodes};
 use crate::support::official::{JAVA_TLS, java, play, prepared, suites};
 
 /// Only Java 5 has a call that recalls a message, and consumers that pop.
-const JAVA_CASES: [(&str, usize); 2] = [("4.9.8", 64), ("5.5.0", 66)];
+const JAVA_CASES: [(&str, usize); 2] = [("4.9.8", 64), ("5.5.1", 66)];
 const PYTHON_CASES: usize = 21;
 const GO_CASES: usize = 22;
 const NODE_CASES: usize = 16;
@@ -93,8 +93,8 @@ fn java_client_4_9_8_sends_consumes_and_survives_a_failover() {
 }
 
 #[test]
-fn java_client_5_5_0_sends_consumes_and_survives_a_failover() {
-    java_client("5.5.0", Signing { usually: true, ..JAVA_SIGNING });
+fn java_client_5_5_1_sends_consumes_and_survives_a_failover() {
+    java_client("5.5.1", Signing { usually: true, ..JAVA_SIGNING });
 }
 
 /// Its wheel has a library for x86_64 only.

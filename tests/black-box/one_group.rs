@@ -31,7 +31,7 @@ fn route_life() -> Duration {
 
 /// Starts the clients and returns them by topic. Each topic deduplicates.
 fn clients(cluster: &Cluster) -> Vec<(&'static str, SteadyClients)> {
-    let mut programs = vec![("Java550", "8", SteadyClients::java("5.5.0", cluster))];
+    let mut programs = vec![("Java551", "8", SteadyClients::java("5.5.1", cluster))];
     if measured_rounds().is_none() {
         programs[0].2.envs([PATIENT, ("STEADY_ROUTE_MS", "10000")]);
     } else {
@@ -59,7 +59,7 @@ fn clients(cluster: &Cluster) -> Vec<(&'static str, SteadyClients)> {
     programs.into_iter().map(started).collect()
 }
 
-/// Stops the clients and returns the statistics of Java 5.5.0, which must have no lost or duplicated messages.
+/// Stops the clients and returns the statistics of Java 5.5.1, which must have no lost or duplicated messages.
 fn finish(fault: &str, clients: Vec<(&str, SteadyClients)>) -> Figures {
     let stopped = |(name, mut clients): (&str, SteadyClients)| {
         let figures = clients.stop();
@@ -120,7 +120,7 @@ fn no_send_fails_when_the_leader_is_killed() {
 /// Measures the impact on stock clients when the leader is killed just after their route refresh and stays down.
 fn kill_beside_stock_clients(settings: &str) -> Figures {
     let mut cluster = Cluster::start_as_told(settings);
-    let mut java = SteadyClients::java("5.5.0", &cluster);
+    let mut java = SteadyClients::java("5.5.1", &cluster);
     java.envs([PLAIN]);
     cluster.admin(&["waitUntilBack"]);
     let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-a", "+dedup=true"]);
@@ -130,7 +130,7 @@ fn kill_beside_stock_clients(settings: &str) -> Figures {
     poll::until_time(Instant::now() + ROUTE_LIFE);
     // Wait for more sends. Otherwise a producer that never recovered would record no long pause.
     clients.ask("flow");
-    let figures = finish("kill", vec![("stock Java550", clients)]);
+    let figures = finish("kill", vec![("stock Java551", clients)]);
     assert!(figures.of("consume_wait_ms") < STOCK_WAIT_MS_MAX, "{figures:?}");
     figures
 }

@@ -248,5 +248,5 @@ fn an_official_java_client_sends_and_consumes_over_tls() {
     crate::support::process::await_full_members(&pair.broker, 1);
     let mut command = java(&home, "Tls", directory, &pair.name_servers);
     command.env(JAVA_TLS.0, JAVA_TLS.1);
-    play("Java client 5.5.0 over TLS", JAVA_CASES, JAVA_LIMIT, (directory, command), |_, _| None);
+    play("Java client 5.5.1 over TLS", JAVA_CASES, JAVA_LIMIT, (directory, command), |_, _| None);
 }

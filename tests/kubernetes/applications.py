@@ -59,7 +59,7 @@ class Applications(EventLogs):
             name_servers = for_go = ";".join(f"{host}:{NAME_SERVER_NODE_PORT + it}" for it in numbers)
             endpoints = f"{host}:{GRPC_NODE_PORT}"
         topics = [f"java-{place}", f"ordered-{place}", str(KEYS)]
-        self.start("java", place, *self.java("java-5.5.0", place), "Remoting", name_servers, *topics)
+        self.start("java", place, *self.java("java-5.5.1", place), "Remoting", name_servers, *topics)
         self.start("grpc", place, *self.java("v5-java", place), "Grpc", endpoints, f"grpc-{place}")
         python = execute(OFFICIAL / "prepare", "v5-python").strip() + "/venv/bin/python"
         self.start("python", place, python, Path(__file__).with_name("grpc_client.py"), endpoints, f"python-{place}")

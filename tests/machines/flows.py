@@ -25,7 +25,7 @@ class Flow:
     ordered: bool = False
 
 
-JAVA_5, JAVA_5_ORDERED = Flow("java5", "Java 5.5.0"), Flow("java5-ordered", "5.5.0 in order", ordered=True)
+JAVA_5, JAVA_5_ORDERED = Flow("java5", "Java 5.5.1"), Flow("java5-ordered", "5.5.1 in order", ordered=True)
 JAVA_4, JAVA_4_ORDERED = Flow("java4", "Java 4.9.8"), Flow("java4-ordered", "4.9.8 in order", ordered=True)
 GRPC, GO = Flow("grpc", "gRPC Java"), Flow("go", "Go")
 MQTT, AMQP = Flow("mqtt", "MQTT Paho"), Flow("amqp", "AMQP Pika")

@@ -17,7 +17,7 @@ SOURCES = Path(__file__).resolve().parent / "clients"
 OFFICIAL = PROJECT / "tests/clients"
 PYTHON = OFFICIAL / "gateways/target/python/venv/bin/python"
 BUILT = PROJECT / "target/machines"
-MAIN_CLASSES = {"java-5.5.0": "Remoting", "java-4.9.8": "Remoting", "v5-java": "Grpc"}
+MAIN_CLASSES = {"java-5.5.1": "Remoting", "java-4.9.8": "Remoting", "v5-java": "Grpc"}
 LIGHT_JVM = ["-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 EVENT = re.compile(rb"^(acknowledged|failed|delivered) (\S+) (\d+) (\d+)", re.MULTILINE)
 
@@ -77,7 +77,7 @@ class Clients(EventLogs):
         with open(__file__) as turn:
             fcntl.flock(turn, fcntl.LOCK_EX)
             clients.start_java("v5-java", endpoints, GRPC.topic)
-            clients.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
+            clients.start_java("java-5.5.1", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
             clients.start_java("java-4.9.8", name_servers, JAVA_4.topic, JAVA_4_ORDERED.topic, str(KEYS))
             for role in ("consume", "produce") if GO in flows_of(plan.mode) else ():
                 clients.start(f"go-{role}", BUILT / "go", role, name_servers, GO.topic)

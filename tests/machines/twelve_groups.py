@@ -62,7 +62,7 @@ class Story:
         self.admin(f"updateSubGroup -c RaftCluster -g {GRPC_ORDERED.topic}-consumer -o true")
         self.clients.start_java("v5-java", f"{HELD_ADDRESS}:{GRPC_PORT}", GRPC.topic, GRPC_ORDERED.topic, str(KEYS))
         name_servers = at_all_members(NAME_SERVER_PORT)
-        self.clients.start_java("java-5.5.0", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
+        self.clients.start_java("java-5.5.1", name_servers, JAVA_5.topic, JAVA_5_ORDERED.topic, str(KEYS))
 
     def backlogs(self) -> list[int]:
         histories = self.clients.histories()

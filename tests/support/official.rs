@@ -75,7 +75,7 @@ pub fn java_within(
 
 /// Builds the programs with the newest Java client.
 pub fn prepared_java() -> PathBuf {
-    prepared("java-5.5.0", &["java", "mvn"])
+    prepared("java-5.5.1", &["java", "mvn"])
 }
 
 /// Stock mqadmin in one process that waits for commands. Its files go into `directory`. It signs if there is a user.

@@ -49,7 +49,7 @@ impl Site {
     }
 
     pub fn with_clients(cluster: Cluster, tuning: &[(&str, &str)]) -> Site {
-        let mut java = SteadyClients::java("5.5.0", &cluster);
+        let mut java = SteadyClients::java("5.5.1", &cluster);
         java.envs(tuning.iter().copied());
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
         clients.ask("start");

@@ -8,7 +8,7 @@
   <packaging>jar</packaging>
 
   <properties>
-    <rocketmq.version>5.5.0</rocketmq.version>
+    <rocketmq.version>5.5.1</rocketmq.version>
     <!-- Old clients lack what most suites use. -->
     <suite.sources>**/*.java</suite.sources>
     <maven.compiler.release>25</maven.compiler.release>
