@@ -27,12 +27,26 @@
       <artifactId>rocketmq-tools</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
-    <dependency>
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-proxy</artifactId>
-      <version>${rocketmq.version}</version>
-    </dependency>
   </dependencies>
+
+  <profiles>
+    <!-- `import` names a version and needs no proxy, which RocketMQ 4 does not have. -->
+    <profile>
+      <id>proxy</id>
+      <activation>
+        <property>
+          <name>!rocketmq.version</name>
+        </property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-proxy</artifactId>
+          <version>${rocketmq.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 
   <build>
     <plugins>
