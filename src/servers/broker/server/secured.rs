@@ -22,6 +22,7 @@ impl Secured {
     ///
     /// # Errors
     /// If a certificate cannot be used.
+    #[cfg_attr(madsim, expect(unreachable_code, reason = "a simulation has no TLS errors"))]
     pub fn as_configured(config: &BrokerConfig) -> Result<Secured, BrokerError> {
         let rules = config.tls_rules();
         let read = || {
