@@ -57,7 +57,7 @@ struct Client<'a> {
 pub async fn lock_queues(with: QueueLockWorkload) {
     let name = format!("locker {}", with.number);
     let mut dice = Dice::of(with.parameters.seed, &part(&name, with.group));
-    for life in 0.. {
+    for life in 0..u32::MAX {
         let remoting = clients::remoting();
         let client = Client { with: &with, id: format!("{name}.{life}"), remoting };
         client.live(&mut dice).await;
