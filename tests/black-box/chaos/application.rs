@@ -1,5 +1,8 @@
 //! `raftmq chaos` finds and names the bugs of an application, and passes a correct one, on each protocol.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use serde_json::Value;
 
 use super::{LIMIT, SETTINGS, example, installed};
@@ -9,6 +12,8 @@ use crate::support::{accounts, official, poll};
 
 /// The flags of the manual's command.
 const AUDITED: &str = "--app-faults --topic Orders --check ./audit";
+/// Quick check-backs, of which the default 15 would run out while a busy machine restarts the application.
+const CHECK_BACKS: &str = "transactionCheckInterval=3000\ntransactionCheckMax=1000";
 const THREE_BUGS: &str = "ignores-errors commits-early books-twice";
 const THEIR_NAMES: [&str; 3] =
     ["send-failure-ignored", "commit-before-processing", "not-idempotent"];
@@ -20,6 +25,16 @@ fn expect(kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
 }
 
 fn expect_in(folder: &str, kinds: &[&str], settings: &[&str], arguments: &str) -> Value {
+    expect_after_run(folder, |_| kinds.to_vec(), settings, arguments)
+}
+
+/// `kinds` gets the folder in which the run has taken place.
+fn expect_after_run<'a>(
+    folder: &str,
+    kinds: impl FnOnce(&Path) -> Vec<&'a str>,
+    settings: &[&str],
+    arguments: &str,
+) -> Value {
     let (home, mut files) = (example(folder), String::new());
     for (number, lines) in settings.iter().enumerate() {
         std::fs::write(
@@ -39,6 +54,7 @@ fn expect_in(folder: &str, kinds: &[&str], settings: &[&str], arguments: &str) -
     let is_cause =
         |line: &&str| ["FOUND", "chaos:", "Exception"].iter().any(|it| line.starts_with(it));
     let said = format!("{}\n{said}", Vec::from_iter(said.lines().filter(is_cause)).join("\n"));
+    let kinds = &kinds(home.path())[..];
     assert_eq!(output.status.code(), Some(i32::from(!kinds.is_empty())), "{said}");
     let [json, xml] =
         ["v.json", "v.xml"].map(|it| std::fs::read_to_string(home.path().join(it)).unwrap());
@@ -170,7 +186,7 @@ fn payments(bugs: &str) -> String {
 
 #[test]
 fn payments_with_transactions_and_a_consumer_that_sends_pass_every_fault() {
-    let verdict = expect_in("payments", &[], &["transactionCheckInterval=3000"], &payments(""));
+    let verdict = expect_in("payments", &[], &[CHECK_BACKS], &payments(""));
     assert_eq!(
         (&verdict["notTested"], &verdict["figures"]["app_missing"]),
         (&Value::Null, &0.into()),
@@ -178,15 +194,33 @@ fn payments_with_transactions_and_a_consumer_that_sends_pass_every_fault() {
     );
 }
 
+/// Whether the journal has a receipt of which every send was refused.
+fn has_refused_receipt(home: &Path) -> bool {
+    let journal = std::fs::read_to_string(home.join("journal")).unwrap();
+    let (mut refused, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for entry in journal.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()) {
+        if entry["topic"] == "Receipts" {
+            let bodies = if entry["event"] == "refused" { &mut refused } else { &mut others };
+            bodies.insert(entry["body"].to_string());
+        }
+    }
+    !refused.is_subset(&others)
+}
+
 #[test]
 fn payments_have_both_wrong_check_backs_and_an_early_mark_named() {
-    let wrong_check = "wrong-transaction-check";
-    let kinds = [wrong_check, wrong_check, "send-failure-ignored", "redelivery-skipped"];
-    expect_in(
+    // A refusal begins with the next send, which may be a payment or a receipt. The early mark loses only a receipt.
+    let kinds = |home: &Path| {
+        let mut kinds = vec!["wrong-transaction-check"; 2];
+        kinds.extend(has_refused_receipt(home).then_some("send-failure-ignored"));
+        kinds.push("redelivery-skipped");
+        kinds
+    };
+    expect_after_run(
         "payments",
-        &kinds,
-        &["transactionCheckInterval=3000"],
-        &payments("check-rolls-back check-commits marks-first"),
+        kinds,
+        &[CHECK_BACKS],
+        &format!("--journal journal {}", payments("check-rolls-back check-commits marks-first")),
     );
 }
 
