@@ -189,6 +189,36 @@ fn online_repair_of_an_unreadable_page_survives_power_loss() {
 }
 
 #[test]
+fn the_scrub_finds_a_repair_that_a_failed_sync_left_only_in_the_page_cache() {
+    for is_unreadable in [false, true] {
+        let disk = filled();
+        let log = open(&disk);
+        let (path, offset) = place(&log, 50);
+        let before = disk.content(&path).unwrap();
+        assert!(match is_unreadable {
+            true => disk.lose_page(&path, offset + 300),
+            false => disk.flip_bit(&path, offset + 300, 1),
+        });
+        let found = scrub(&log).unwrap();
+        // The repair that makes the page whole is the last one.
+        let (last, others) = found.split_last().unwrap();
+        others.iter().for_each(|&index| _ = mend(&log, index).unwrap());
+        disk.fail_sync(1);
+        mend(&log, *last).unwrap_err();
+        drop(log);
+
+        disk.restart(Loss::Nothing);
+        let log = open(&disk);
+        assert_eq!(scrub(&log).unwrap(), found);
+        found.iter().for_each(|&index| _ = mend(&log, index).unwrap());
+        drop(log);
+        disk.restart(Loss::All);
+        assert!(!disk.has_lost_pages(&path));
+        assert_eq!(disk.content(&path).unwrap(), before);
+    }
+}
+
+#[test]
 fn the_last_page_of_an_idle_log_can_be_repaired() {
     for is_lost in [false, true] {
         let disk = filled();

@@ -226,6 +226,10 @@ impl DiskFile for BuggyFile {
         self.file.read_at(buffer, offset)
     }
 
+    fn read_pages(&self, pages: &mut [u8], offset: u64) -> io::Result<()> {
+        self.file.read_pages(pages, offset)
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         if self.is_left(bytes, offset) {
             return Ok(());

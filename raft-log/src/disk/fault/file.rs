@@ -43,6 +43,10 @@ impl DiskFile for SimFile {
         self.call(|world| world.read(self.inode, buffer, offset))
     }
 
+    fn read_pages(&self, pages: &mut [u8], offset: u64) -> io::Result<()> {
+        self.call(|world| world.read_directly(self.inode, pages, offset))
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.call(|world| world.write(self.inode, bytes, offset))
     }

@@ -86,6 +86,13 @@ impl Inode {
         self.failed_repairs.extend(failed.map(|at| at / BLOCK_BYTES));
     }
 
+    /// Whether a failed sync has lost the repair of this block, and nothing was written to the block since.
+    pub(super) fn has_lost_repair(&self, block: usize) -> bool {
+        let each = BLOCK_BYTES / SECTOR_BYTES;
+        self.failed_repairs.contains(&block)
+            && self.dirty.range(block * each..(block + 1) * each).next().is_none()
+    }
+
     pub(super) fn persist_failed_repairs(&mut self) {
         let each = BLOCK_BYTES / SECTOR_BYTES;
         let blocks = std::mem::take(&mut self.failed_repairs).into_iter();

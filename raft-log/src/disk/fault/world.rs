@@ -246,6 +246,29 @@ impl DiskState {
         Ok(())
     }
 
+    /// Reads whole blocks as direct I/O does. The cache then does not hide a repair that a failed sync has lost.
+    pub(super) fn read_directly(
+        &self,
+        inode: u64,
+        blocks: &mut [u8],
+        offset: u64,
+    ) -> io::Result<()> {
+        self.read(inode, blocks, offset)?;
+        let file = &self.inodes[&inode];
+        for (block, bytes) in (offset as usize / BLOCK_BYTES..).zip(blocks.chunks_mut(BLOCK_BYTES))
+        {
+            if !file.has_lost_repair(block) {
+                continue;
+            }
+            if file.unreadable.contains(&block) {
+                return Err(unreadable());
+            }
+            let medium = file.durable.iter().skip(block * BLOCK_BYTES);
+            bytes.iter_mut().zip(medium).for_each(|(byte, durable)| *byte = *durable);
+        }
+        Ok(())
+    }
+
     pub(super) fn sync(&mut self, inode: u64) -> io::Result<()> {
         self.syncs += 1;
         if self.fail_sync_at == Some(self.syncs) {
