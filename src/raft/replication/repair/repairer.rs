@@ -110,20 +110,25 @@ impl<D: Disk> Repairer<D> {
         let problem = self.reader.check_snapshot().await.err();
         let Some(position) = self.reader.lost_snapshot() else { return Vec::new() };
         let mut problems: Vec<String> = problem.iter().map(ToString::to_string).collect();
-        if self.restore_snapshot(position, &mut problems).await.is_some() {
-            return Vec::new();
-        }
-        // A member that skipped a snapshot on a full disk keeps segments that its peers have removed. With their first
-        // snapshot it can remove those segments too, and no longer needs the lost one.
-        let Some(progress) = &self.progress else { return problems };
+        let is_mended = self.restore_snapshot(position, &mut problems).await.is_some()
+            || self.compact_past(position, &mut problems).await;
+        if is_mended { Vec::new() } else { problems }
+    }
+
+    /// Has the segment with `position` removed if the state machine no longer needs it, and returns whether it will be.
+    ///
+    /// A member that skipped a snapshot on a full disk keeps segments that its peers have removed, so no peer can repair
+    /// them. With a peer's first snapshot it can remove those segments too.
+    async fn compact_past(&self, position: Position, problems: &mut Vec<String>) -> bool {
+        let Some(progress) = &self.progress else { return false };
         let retained = self.reader.segment_start(progress.retained_from());
         if retained > position
-            && let Some(boundary) = self.restore_snapshot(retained, &mut problems).await
+            && let Some(boundary) = self.restore_snapshot(retained, problems).await
         {
             progress.ask_compaction(boundary);
-            return Vec::new();
+            return true;
         }
-        problems
+        false
     }
 
     /// Stores the snapshot at `position` from the first peer that has it, and adds each failure to `problems`.
@@ -176,6 +181,9 @@ impl<D: Disk> Repairer<D> {
             }
         }
         let missing = places(self.reader.missing());
+        if let Some(&first) = missing.keys().next() {
+            self.compact_past(first, &mut round.problems).await;
+        }
         let damaged = places(self.reader.damaged());
         for (_, entry) in damaged.iter().filter(|(position, _)| !missing.contains_key(position)) {
             let problem = "it waits for other entries on the same page";

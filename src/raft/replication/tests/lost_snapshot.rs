@@ -1,6 +1,8 @@
 //! Tests of members that cannot read the snapshot at their log's start, or entries that their peers have compacted.
 //! Peers supply the missing part, or a full copy.
 
+use std::os::unix::fs::FileExt as _;
+
 use raft_log::{LogError, Position, RecoveryState};
 
 use super::app::Shared;
@@ -63,6 +65,12 @@ impl Cluster {
     #[allow(clippy::disallowed_methods)] // damages files without the Disk trait
     fn lose_segment(&self, id: u64, segment: u64) {
         std::fs::remove_file(self.segment_file(id, segment)).unwrap();
+    }
+
+    #[allow(clippy::disallowed_methods)] // damages files without the Disk trait
+    fn damage_first_entry(&self, id: u64, segment: u64) {
+        let file = std::fs::File::options().write(true).open(self.segment_file(id, segment));
+        file.unwrap().write_all_at(b"damaged", 100).unwrap();
     }
 
     /// Corrupts a snapshot file, which has the same effect as a read error.
@@ -252,5 +260,29 @@ async fn a_leader_with_an_unrecoverable_snapshot_adopts_a_newer_one_from_a_peer(
     cluster.converge(leader).await;
     cluster.wait_whole(behind).await;
     assert_eq!(values(&cluster, behind), (0..1020).collect::<Vec<_>>());
+    assert!(cluster.fatal.lock().is_empty(), "{:?}", cluster.fatal.lock());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_removes_a_damaged_segment_that_it_kept_only_for_lack_of_a_snapshot() {
+    let (mut cluster, leader) = Cluster::with_segments().await;
+    let [hurt, other] = cluster.others(leader)[..] else { unreachable!("three members") };
+    let state = cluster.kill(hurt).await;
+    let (log, options) = cluster.mended_log(hurt).await.unwrap();
+    let reader = log.reader();
+    cluster.start_on(hurt, state, log, options).await;
+    cluster.compact(leader, &[1, 2, 3], 4, 1000).await;
+    cluster.lose_snapshot(hurt, 5);
+    let start = Position(5 * SEGMENT_BYTES);
+    cluster.members[&hurt].state.lock().compact_to = Some(start);
+    cluster.compact(leader, &[leader, other], 5, 1010).await;
+    cluster.converge(leader).await;
+    assert_eq!(reader.first_position(), Position(4 * SEGMENT_BYTES));
+
+    cluster.damage_first_entry(hurt, 4);
+    reader.scrub(reader.first_index(), reader.first_index(), 1).await.unwrap();
+    assert_eq!(reader.damages(), 1);
+    cluster.wait_status(hurt, "compaction", |status| status.first_position == start).await;
+    assert_eq!(reader.damaged(), []);
     assert!(cluster.fatal.lock().is_empty(), "{:?}", cluster.fatal.lock());
 }
