@@ -13,7 +13,7 @@ mod settings;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -225,6 +225,8 @@ pub struct Cluster {
     name_server_disk: SimDisk,
     /// Set during a power outage of all machines, to disable automatic restarts.
     dark: AtomicBool,
+    /// How often all processes were ended. Each time cancels the automatic restarts that are pending.
+    ends: AtomicUsize,
     /// By group, the position below which retention has removed the log.
     given_up: Mutex<Vec<i64>>,
     /// By group, the highest end offset of a deleted light queue.
@@ -275,6 +277,7 @@ impl Cluster {
             name_server_up,
             name_server_disk,
             dark: AtomicBool::new(false),
+            ends: AtomicUsize::new(0),
             given_up,
         });
         tokio::spawn(watch_processes(Arc::clone(&cluster)));
@@ -572,6 +575,7 @@ impl Cluster {
 
     /// Ends all processes, so that the disks can be examined. Page caches stay.
     pub fn end(&self) {
+        self.ends.fetch_add(1, Ordering::Relaxed);
         for number in 0..self.members.len() {
             self.resume(number);
             self.kill(number);
@@ -647,10 +651,10 @@ fn keep_chronicle(cluster: &Cluster) {
 }
 
 fn revive(cluster: &Arc<Cluster>, number: usize) {
-    let cluster = Arc::clone(cluster);
+    let (cluster, ends) = (Arc::clone(cluster), cluster.ends.load(Ordering::Relaxed));
     tokio::spawn(async move {
         sleep(RESTART_DELAY).await;
-        if !cluster.dark.load(Ordering::Relaxed) {
+        if !cluster.dark.load(Ordering::Relaxed) && cluster.ends.load(Ordering::Relaxed) == ends {
             cluster.start_again(number);
         }
     });
