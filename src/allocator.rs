@@ -98,11 +98,13 @@ mod tests {
         // A thread that ends would release its heap anyway.
         let runtime = Builder::new_multi_thread().enable_all().max_blocking_threads(1).build();
         runtime.unwrap().block_on(async {
-            // Each of these sizes takes a page of 4 MiB in the thread's heap.
-            let allocate = || [100, 200, 300, 400, 500].map(|kib| vec![1_u8; kib << 10]);
+            // Each size class takes a page of 512 KiB in the thread's heap. Together they cover a transparent huge
+            // page, which mimalloc releases only as a whole.
+            let allocate = || Vec::from_iter((12..=80).step_by(4).map(|kib| vec![1_u8; kib << 10]));
             let buffers = spawn_blocking(allocate).await.unwrap();
             assert!(buffers.iter().all(|it| is_resident(&(it.as_ptr() as u64))));
-            let freed = buffers.map(|it| it.as_ptr() as u64);
+            let freed = Vec::from_iter(buffers.iter().map(|it| it.as_ptr() as u64));
+            drop(buffers);
             serve_until(|| !freed.iter().all(is_resident)).await;
         });
     }
