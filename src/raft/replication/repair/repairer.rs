@@ -117,8 +117,8 @@ impl<D: Disk> Repairer<D> {
 
     /// Has the segment with `position` removed if the state machine no longer needs it, and returns whether it will be.
     ///
-    /// A member that skipped a snapshot on a full disk keeps segments that its peers have removed, so no peer can repair
-    /// them. With a peer's first snapshot it can remove those segments too.
+    /// A member that skipped a snapshot on a full disk keeps segments that its peers have removed, so no peer can
+    /// repair them. With a peer's first snapshot it can remove those segments too.
     async fn compact_past(&self, position: Position, problems: &mut Vec<String>) -> bool {
         let Some(progress) = &self.progress else { return false };
         let retained = self.reader.segment_start(progress.retained_from());
