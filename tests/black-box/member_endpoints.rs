@@ -53,8 +53,13 @@ fn a_balancers_clients_get_the_other_members_endpoints_until_a_member_begins_to_
     };
     await_hosts(&[host(1), host(2)]);
     assert_eq!(runtime.block_on(hosts(&channel, "other")), [vec!["other"; 3], vec!["other"]]);
+    // A consumer asks an endpoint of its route for its assignment.
+    assert_eq!(runtime.block_on(hosts(&channel, &host(0)))[1], [0, 1, 2].map(host));
 
     cluster.process_mut(2).terminate();
-    await_hosts(&["group".to_owned()]);
+    await_hosts(&[host(1)]);
     runtime.block_on(Channel::connect(cluster.grpc_addresses()[2]));
+
+    cluster.process_mut(1).terminate();
+    await_hosts(&[host(1), host(2)]);
 }

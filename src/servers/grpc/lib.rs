@@ -56,6 +56,7 @@ mod telemetry;
 #[allow(missing_docs, reason = "the fields are RocketMQ's")]
 pub mod wire;
 
+pub use self::member_endpoints::VoterHost;
 pub use self::message::{decompressed, plain_body};
 pub use self::route::full_name;
 
@@ -196,15 +197,17 @@ impl FrontEnd {
         self.shedding.send_if_modified(|known| std::mem::replace(known, sheds) != sheds);
     }
 
-    /// Sets the hosts of the group's other members, which go into the routes of clients that use one of
-    /// `balancer_hosts`.
+    /// Sets the hosts of the group's other voters, which go into the routes of clients that use one of
+    /// `balancer_hosts`, or this member's `own_host`.
     #[doc(hidden)]
-    pub fn set_member_endpoints(&self, balancer_hosts: &[String], member_hosts: Vec<String>) {
-        self.member_endpoints.lock().set(
-            balancer_hosts,
-            member_hosts,
-            raftmq_base::clock::now_ms(),
-        );
+    pub fn set_member_endpoints(
+        &self,
+        balancer_hosts: &[String],
+        own_host: &str,
+        voters: &[VoterHost],
+    ) {
+        let now_ms = raftmq_base::clock::now_ms();
+        self.member_endpoints.lock().set(balancer_hosts, own_host, voters, now_ms);
     }
 
     /// Spawns a task that shutdown briefly waits for, because messages would stay invisible if it did not finish.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use raft_log::LogIndex;
 use raftmq_config::split_host_port;
-use raftmq_grpc::FrontEnd;
+use raftmq_grpc::{FrontEnd, VoterHost};
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::request;
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -142,18 +142,20 @@ pub async fn shed_grpc_clients(clients: Arc<Clients>, front_end: Arc<FrontEnd>) 
     }
 }
 
-/// Tells the gRPC front end which other members serve clients, for `grpcInternalHosts`. A member that is stopping has
+/// Tells the gRPC front end which other voters serve clients, for `grpcInternalHosts`. A member that is stopping has
 /// given up leading, so it leaves the routes before its port closes.
 pub async fn publish_member_endpoints(member: Arc<Member>, front_end: Arc<FrontEnd>) {
     let balancer_hosts =
         member.config.grpc_internal_hosts.split(';').map(|it| it.trim().to_owned());
     let balancer_hosts = Vec::from_iter(balancer_hosts);
+    let own_host = split_host_port(&member.identity.advertised_address).map_or("", |it| it.0);
     loop {
-        let peers = member.status.borrow().peers.clone();
-        let serving = peers.iter().filter(|it| it.connected && it.may_lead);
-        let hosts =
-            serving.filter_map(|it| Some(split_host_port(it.client_addr.as_ref()?)?.0.to_owned()));
-        front_end.set_member_endpoints(&balancer_hosts, hosts.collect());
+        let (peers, members) = (member.status.borrow().peers.clone(), member.members());
+        let voters = peers.iter().filter(|it| members.voters.contains(&it.id)).filter_map(|it| {
+            let host = split_host_port(it.client_addr.as_ref()?)?.0.to_owned();
+            Some(VoterHost { host, serves: it.connected && it.may_lead })
+        });
+        front_end.set_member_endpoints(&balancer_hosts, own_host, &Vec::from_iter(voters));
         sleep(POLL_PERIOD).await;
     }
 }
