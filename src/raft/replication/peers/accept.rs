@@ -249,7 +249,7 @@ impl Acceptor {
         let mut history = lineage.watch();
         // The history may have changed since the handshake was validated.
         history.mark_changed();
-        while let Some(frame) = reader.next_within(SILENCE_MAX).await? {
+        while let Some(frame) = reader.next_counting_reads(SILENCE_MAX, &peer.reads).await? {
             if history.has_changed().unwrap_or(false) {
                 history.mark_unchanged();
                 if !lineage.is_still_compatible(peer.id, hello.history.as_ref()) {

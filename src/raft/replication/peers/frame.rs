@@ -4,6 +4,7 @@
 //! before any of it is buffered.
 
 use std::io::{self, IoSlice};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -65,6 +66,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Like [`FrameReader::next`], but it is an error if no byte arrives for this long.
     pub async fn next_within(&mut self, silence: Duration) -> io::Result<Option<Bytes>> {
+        self.next_counting_reads(silence, &AtomicU64::new(0)).await
+    }
+
+    /// Like [`FrameReader::next_within`], and counts each read. So others can see that a large frame is arriving.
+    pub async fn next_counting_reads(
+        &mut self,
+        silence: Duration,
+        reads: &AtomicU64,
+    ) -> io::Result<Option<Bytes>> {
         loop {
             if let Some(frame) = self.take()? {
                 return Ok(Some(frame));
@@ -85,6 +95,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                     () = alarm.at(deadline) => Err(silent()),
                 };
             }
+            reads.fetch_add(1, Ordering::Relaxed);
         }
     }
 

@@ -72,6 +72,8 @@ pub(crate) struct Peer {
     pub(super) inbound: Mutex<Option<Inbound>>,
     /// The number of connections that the peer has opened so far.
     pub(super) inbound_count: AtomicU64,
+    /// The number of reads from those connections.
+    pub(super) reads: AtomicU64,
     /// The high-water marks (term and last index) that the peer reported for its own log.
     pub(super) heard: Mutex<Heard>,
     /// This member's high-water mark from before its restart, as last reported by the peer.
@@ -101,6 +103,7 @@ impl Peer {
             client_addr: Mutex::new(None),
             inbound: Mutex::new(None),
             inbound_count: AtomicU64::new(0),
+            reads: AtomicU64::new(0),
             heard: Mutex::default(),
             remembers: Mutex::default(),
             clock: Mutex::default(),
@@ -160,6 +163,11 @@ impl Peer {
     pub(super) fn silence(&self) -> Duration {
         let is_speaking = self.inbound.lock().is_some();
         if is_speaking { Duration::ZERO } else { self.heard_at.lock().elapsed() }
+    }
+
+    /// Returns a number that grows whenever bytes of the peer's messages arrive.
+    pub fn reads(&self) -> u64 {
+        self.reads.load(Ordering::Relaxed)
     }
 
     /// Returns the size of the peer's send queue in bytes.

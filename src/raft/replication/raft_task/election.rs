@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::RaftTask;
 use super::early_election::EarlyElection;
+use super::leader_silences::{self, LeaderSilences};
 use super::recovery_tracker::ReportKind;
 use super::vote_wait::VoteWait;
 use crate::MemberName;
@@ -20,6 +21,7 @@ pub(super) struct Election {
     /// A majority was connected when a connection last changed.
     assembled: bool,
     pub votes: VoteWait,
+    silences: LeaderSilences,
 }
 
 impl<D: Disk, S: Sequencer> RaftTask<D, S> {
@@ -37,6 +39,37 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         }
     }
 
+    /// Ticks raft, and schedules an early election if the leader has been silent for too long or too often.
+    pub(super) fn tick_raft(&mut self, now: Instant) {
+        let leader = self.raft.raft.leader_id;
+        self.raft.tick();
+        if self.is_leader_often_silent() {
+            tracing::warn!(
+                group = %self.options.group, leader = %MemberName(leader), term = self.raft.raft.term,
+                "the leader keeps falling silent, standing for election soon"
+            );
+            self.forget_leader();
+        } else if leader == raft::INVALID_ID || self.raft.raft.state != StateRole::PreCandidate {
+            return;
+        }
+        self.election.early =
+            Some(EarlyElection::leader_silent(now, self.rank_without(leader), leader));
+    }
+
+    /// Counts this tick in [`LeaderSilences`], if this member is a voter that follows a leader.
+    fn is_leader_often_silent(&mut self) -> bool {
+        let raft = &self.raft.raft;
+        let leader = self.peers.table().get(&raft.leader_id).filter(|_| raft.promotable());
+        let long_ticks = leader_silences::long_ticks(&self.options);
+        leader.is_some_and(|it| self.election.silences.tick(raft.term, it.reads(), long_ticks))
+    }
+
+    /// Without a leader there is no lease, so this member then grants the pre-votes of the others.
+    fn forget_leader(&mut self) {
+        let term = self.raft.raft.term;
+        self.raft.raft.become_follower(term, raft::INVALID_ID);
+    }
+
     pub(super) fn campaign(&mut self) {
         if !self.raft.raft.promotable() || self.would_lead_unsynced() || self.lineage.is_fenced() {
             return;
@@ -49,7 +82,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
 
     /// Handles the end of the connection on which the peer sent its messages.
     pub(super) fn peer_closed(&mut self, peer: u64) {
-        let raft = &mut self.raft.raft;
+        let raft = &self.raft.raft;
         if raft.leader_id != peer || raft.state != StateRole::Follower {
             return;
         }
@@ -57,9 +90,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             group = %self.options.group, leader = %MemberName(peer), term = raft.term,
             "the leader's connection closed, standing for election soon"
         );
-        // Without a leader there is no lease, so this member grants the pre-votes of the others.
-        let term = raft.term;
-        raft.become_follower(term, raft::INVALID_ID);
+        self.forget_leader();
         self.election.early =
             Some(EarlyElection::leader_gone(Instant::now(), self.rank_without(peer)));
     }

@@ -18,6 +18,7 @@ mod fetch;
 mod hard_state_tracker;
 mod history;
 mod lead;
+mod leader_silences;
 pub mod linger;
 mod members;
 mod older_copy;
@@ -62,7 +63,6 @@ use crate::alarm::Alarm;
 use crate::succession::Succession;
 use commit_notices::CommitNotices;
 use duties::{Fetches, HistoryIdEntry, Leading, Members, Transfer};
-use early_election::EarlyElection;
 use election::Election;
 use hard_state_tracker::HardStateTracker;
 use persist::Persist;
@@ -447,12 +447,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let may_stand =
             self.recovery.is_whole() && !self.would_lead_unsynced() && !self.lineage.is_fenced();
         if may_stand && !self.awaits_stored_votes(now) {
-            let leader = self.raft.raft.leader_id;
-            self.raft.tick();
-            if leader != raft::INVALID_ID && self.raft.raft.state == StateRole::PreCandidate {
-                self.election.early =
-                    Some(EarlyElection::leader_silent(now, self.rank_without(leader), leader));
-            }
+            self.tick_raft(now);
         }
         self.request_reports();
         self.announce_claim(now);

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod app;
+mod bursts;
 mod cluster;
 mod doubt;
 mod faults;
