@@ -7,10 +7,11 @@ use serde_json::json;
 use crate::support::cluster::Cluster;
 use crate::support::poll;
 use crate::support::pop::{PopGroup, Popped};
-use crate::support::wire::Wire;
+use crate::support::wire::{SUCCESS, Wire};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const DELETE_TOPIC: i32 = 215;
+const GET_TOPIC: i32 = 351;
 const SHARED: &str = "%RETRY%pay_eu_Orders";
 
 fn group(group: &'static str, topic: &'static str, invisible_ms: i64) -> PopGroup<'static> {
@@ -61,6 +62,35 @@ fn deleting_a_topic_drops_only_its_retries_from_a_shared_retry_topic() {
     wire.create_topic("Orders", 1).unwrap();
     assert_eq!(group("pay_eu", "Orders", 60_000).pop(&mut wire, 5), []);
     assert_eq!(bodies(group("pay", "eu_Orders", 60_000).pop(&mut wire, 5)), ["pay"]);
+}
+
+#[test]
+fn a_deletion_that_is_repeated_at_a_new_leader_drops_the_retry_that_was_being_written() {
+    // The leader must outlast the pause of its followers.
+    let mut cluster = Cluster::start_with("raftElectionTimeoutMs=30000");
+    let (old, _) = cluster.await_leader(None);
+    let (mut wire, followers) = (cluster.connect(old), [(old + 1) % 3, (old + 2) % 3]);
+    wire.create_topic("Work", 1).unwrap();
+    send(&mut wire, "Work", "old");
+    assert_eq!(bodies(group("workers", "Work", 2_000).pop(&mut wire, 5)), ["old"]);
+    followers.iter().for_each(|it| cluster.process_mut(*it).pause());
+    poll::until("the retry is proposed", LIMIT, || {
+        let status = cluster.raft_status_of(old);
+        // On a very slow machine it is committed before the pause.
+        let is_stored = wire.call(GET_TOPIC, json!({"topic": "%RETRY%workers_Work"}), b"");
+        (status["lastIndex"] != status["commit"] || is_stored.unwrap().code == SUCCESS)
+            .then_some(())
+    });
+    wire.request(DELETE_TOPIC, json!({"topic": "Work"}), b"").unwrap();
+    assert_eq!(cluster.raft_status_of(old)["role"], "Leader");
+    // The followers read what it has proposed when they resume.
+    cluster.process_mut(old).kill();
+    followers.iter().for_each(|it| cluster.process_mut(*it).resume());
+
+    let mut wire = cluster.connect(cluster.await_leader(Some(old)).0);
+    wire.call(DELETE_TOPIC, json!({"topic": "Work"}), b"").unwrap().succeeded().unwrap();
+    wire.create_topic("Work", 1).unwrap();
+    assert_eq!(group("workers", "Work", 60_000).pop(&mut wire, 5), []);
 }
 
 #[test]

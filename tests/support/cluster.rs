@@ -161,10 +161,15 @@ impl Cluster {
 
     /// The current term of a member.
     pub fn term_of(&self, member: usize) -> u64 {
+        self.raft_status_of(member)["term"].as_u64().unwrap()
+    }
+
+    /// The `raftStatus` of one member.
+    pub fn raft_status_of(&self, member: usize) -> Value {
         let address = self.address(member).to_string();
         let printed = self.admin(&["raftStatus", "-o", "json", "-b", &address]);
         let members: Value = serde_json::from_str(&printed).unwrap();
-        members[0]["status"]["term"].as_u64().unwrap()
+        members[0]["status"].clone()
     }
 
     /// Waits until all members have the same log and have applied it. Returns their states.

@@ -17,7 +17,7 @@ use raftmq_protocol::names;
 use raftmq_replication::{GroupDisks, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::Command;
 use raftmq_state_machine::{GroupView, Write};
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio::time::Instant;
 
 use self::counters::BrokerStats;
@@ -107,6 +107,8 @@ pub struct Member {
     pub progress: Progress,
     /// The load by which the leader paces its own deliveries.
     pub client_writes: ClientWrites,
+    /// Orders the redelivery of popped messages, which locks it for writing, and deletions, which lock it for reading.
+    pub redelivery: RwLock<()>,
     pub stats: BrokerStats,
     /// True while the broker is stopping.
     pub stopping: watch::Sender<bool>,

@@ -2,7 +2,7 @@
 
 use raftmq_replication::machine::Refusal;
 use raftmq_state_machine::state::{Command, Kind};
-use raftmq_state_machine::{Write, WriteError, WriteOutcome};
+use raftmq_state_machine::{Guard, Write, WriteError, WriteOutcome};
 use tokio::sync::oneshot;
 
 use super::{Member, audit_record};
@@ -31,9 +31,20 @@ impl Member {
 
     /// Proposes a command, together with its record for the audit log.
     pub fn propose(&self, command: Command) -> impl Future<Output = Result<(), Refusal>> + use<> {
-        let note = audit_record::record(&self.view, &command);
-        let mut write = Write::from(command);
-        write.commands.extend(note.map(|note| Kind::NoteChange(note).into()));
+        self.propose_together(vec![command])
+    }
+
+    /// Like [`Member::propose`], for commands that are applied atomically, in their order.
+    pub fn propose_together(
+        &self,
+        commands: Vec<Command>,
+    ) -> impl Future<Output = Result<(), Refusal>> + use<> {
+        let mut write = Write::new(Guard::None, []);
+        for command in commands {
+            let note = audit_record::record(&self.view, &command);
+            write.commands.push(command);
+            write.commands.extend(note.map(|note| Kind::NoteChange(note).into()));
+        }
         let outcome = self.change(write);
         async move {
             outcome.await.map(drop).map_err(|error| match error {

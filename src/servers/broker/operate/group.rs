@@ -18,7 +18,8 @@ use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::{Command, level};
 
 use super::attributes;
-use super::topic::{self, LIST_MAX, message_queue};
+use super::deletion::{Deletion, pop_retry_topic};
+use super::topic::{LIST_MAX, message_queue};
 use crate::clients::Clients;
 use crate::clients::manager::SubscriptionLookup;
 use crate::consume::Consuming;
@@ -77,15 +78,13 @@ async fn store(member: &Member, config: &SubscriptionGroupConfig) -> Result<(), 
 pub async fn delete(consuming: &Consuming, asked: &DeleteGroupHeader) -> Outcome {
     let member = &consuming.member;
     let (group, clean_offset) = (named("groupName", &asked.group_name)?, asked.clean_offset);
-    // Flush buffered offset commits first, or they would recreate the deleted offsets.
-    consuming.commits.settled(None).await;
+    let deletion = Deletion::begin(consuming).await?;
     let (mut commands, mut retry_topics) = (Vec::new(), Vec::new());
     let mut topics = Vec::new();
     if clean_offset {
         topics = member.view.topics_of_group(group);
-        retry_topics.extend(
-            topics.iter().filter_map(|topic| topic::pop_retry_topic(&member.view, group, topic)),
-        );
+        retry_topics
+            .extend(topics.iter().filter_map(|topic| pop_retry_topic(&member.view, group, topic)));
     } else if member.view.level() < level::WHOLE_DELETIONS {
         // The deletion drops the in-flight state, so rewind the group to its first unacked message.
         let first = member.view.with_state(|state| state.popped().first_in_flight(group));
@@ -93,7 +92,7 @@ pub async fn delete(consuming: &Consuming, asked: &DeleteGroupHeader) -> Outcome
     }
     commands.push(Command::delete_group(group, clean_offset));
     let popped = Vec::from_iter(topics.iter().map(|topic| (group, &**topic)));
-    let deleted = topic::delete_with_retries(member, commands, &retry_topics, &popped).await?;
+    let deleted = deletion.finish(commands, retry_topics, &popped).await?;
     if !deleted.is_empty() {
         member.registrar.register_topics_now(&deleted).await;
     }

@@ -5,6 +5,7 @@ pub mod aliases;
 mod attributes;
 pub mod broker;
 pub mod client;
+mod deletion;
 pub mod group;
 pub mod message;
 pub mod offset;

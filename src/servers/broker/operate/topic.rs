@@ -19,14 +19,15 @@ use raftmq_protocol::route::TopicList;
 use raftmq_protocol::static_topic::Mapping;
 use raftmq_protocol::topic::{TopicConfig, TopicFilterType, permission};
 use raftmq_protocol::topic_policy::TopicPolicy;
-use raftmq_state_machine::state::{Command, CommittedOffset, EnabledRules, level};
+use raftmq_state_machine::state::{Command, EnabledRules, level};
 use raftmq_state_machine::{GroupView, may_deduplicate};
 use serde_json::json;
 use tokio::sync::MutexGuard;
 
 use super::attributes::{self, Attributes};
+use super::deletion::{Deletion, pop_retry_topic};
+use crate::consume::Consuming;
 use crate::consume::offsets::store_time_ms;
-use crate::consume::{Consuming, backlog};
 use crate::member::topics::{is_system_topic, topic_table};
 use crate::member::{Member, feature_level};
 use crate::policy::WritePolicy;
@@ -321,83 +322,17 @@ pub async fn delete(consuming: &Consuming, topic: &str) -> Outcome {
     let member = &consuming.member;
     refuse_system_topic(topic, |topic| is_system_topic(&member.config, topic))?;
     refuse_light_queue(&member.view, topic)?;
-    // Flush buffered offset commits first, or they would apply to a recreated topic of this name.
-    consuming.commits.settled(None).await;
+    let deletion = Deletion::begin(consuming).await?;
     let groups = member.view.groups_of_topic(topic);
     let retry_topics: Vec<_> =
         groups.iter().filter_map(|group| pop_retry_topic(&member.view, group, topic)).collect();
     let popped = Vec::from_iter(groups.iter().map(|group| (&**group, topic)));
-    let mut topics =
-        delete_with_retries(member, vec![Command::delete_topic(topic)], &retry_topics, &popped)
-            .await?;
+    let commands = vec![Command::delete_topic(topic)];
+    let mut topics = deletion.finish(commands, retry_topics, &popped).await?;
     topics.push(topic.into());
     tracing::info!(topic, "topic removed");
     member.registrar.register_topics_now(&topics).await;
     Ok(success())
-}
-
-/// Returns the name of a group's POP retry topic for `topic`, whether or not it exists. Returns `None` if another group
-/// uses the same name, which can happen because group and topic names may contain `_`.
-pub(super) fn pop_retry_topic(view: &GroupView, group: &str, topic: &str) -> Option<Arc<str>> {
-    let both = format!("{group}_{topic}");
-    let mut splits = both.match_indices('_').map(|(at, _)| (&both[..at], &both[at + 1..]));
-    let is_shared = view.group(&both).is_some()
-        || splits.any(|(other, its)| other != group && !view.progress(other, its).is_empty());
-    let is_own = !is_shared && !names::is_retry_topic(topic);
-    is_own.then(|| names::kept_topic(names::pop_retry_topic(group, topic)).into())
-}
-
-/// Proposes `commands`, which drop the in-flight state of popped messages, and deletes their retry topics. Returns the
-/// retry topics that existed. `popped` lists each group with the topic that it pops.
-pub(super) async fn delete_with_retries(
-    member: &Member,
-    commands: Vec<Command>,
-    retry_topics: &[Arc<str>],
-    popped: &[(&str, &str)],
-) -> Result<Vec<Arc<str>>, Failure> {
-    let (mut deleted, mut skipped) = (Vec::new(), Vec::new());
-    // The second pass catches retry topics or retry messages created by entries that were still in flight.
-    for mut commands in [commands, Vec::new()] {
-        let ends = ends_of_shared_retries(&member.view, popped, retry_topics);
-        if ends != skipped && !ends.is_empty() {
-            // An offset reset also drops the in-flight state of the retry messages that the group has popped.
-            commands.push(Command::reset_offsets(ends.clone()));
-            skipped = ends;
-        }
-        let mut existing = retry_topics.to_vec();
-        existing.retain(|topic| member.view.topic(topic).is_some());
-        let deletions = existing.iter().map(|topic| Command::delete_topic(topic));
-        // All commands are proposed together, so that they share one entry.
-        let proposed: Vec<_> = deletions.chain(commands).map(|one| member.propose(one)).collect();
-        try_join_all(proposed).await?;
-        deleted.extend(existing);
-    }
-    Ok(deleted)
-}
-
-/// Returns the end offsets of the shared retry topics, which must stay for other groups.
-fn ends_of_shared_retries(
-    view: &GroupView,
-    popped: &[(&str, &str)],
-    deleted: &[Arc<str>],
-) -> Vec<CommittedOffset> {
-    let mut ends = Vec::new();
-    for &(group, topic) in popped {
-        // After an earlier deletion, the group has an offset in the retry topic only.
-        let shared = match topic.starts_with(&names::pop_retry_topic(group, "")) {
-            true => Some(topic.into()),
-            false => view.with_state(|state| backlog::pop_retry_topic(state, group, topic)),
-        };
-        let shared = shared.filter(|name| !deleted.contains(name));
-        let Some(shared) = shared.and_then(|name| view.topic(&name)) else { continue };
-        ends.extend((0..shared.config.queue_nums()).map(|queue_id| CommittedOffset {
-            group: group.to_owned(),
-            topic: shared.name.to_string(),
-            queue_id,
-            offset: view.max_offset(&shared.name, queue_id),
-        }));
-    }
-    ends
 }
 
 /// The first and the next offset of each queue of a topic.

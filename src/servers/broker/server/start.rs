@@ -104,6 +104,7 @@ pub async fn start<H: Host>(
         stats: BrokerStats::new(raftmq_base::clock::now_ms()),
         progress: Progress::new(config.raft_election_timeout_ms),
         client_writes: ClientWrites::default(),
+        redelivery: Default::default(),
         stopping: watch::channel(false).0,
         config,
         view,

@@ -189,6 +189,7 @@ async fn propose(member: &Member, permit: WritePermit, revived: Revived, due_ms:
     };
     let messages: Vec<Records> = copies.into_iter().map(due).collect();
     let advance = Advance::Revival(Revival { batches, create_topics });
+    let _no_deletion = member.redelivery.write().await;
     if let Err(pause) = due::deliver(member, permit, messages, advance, due_ms).await {
         return pause;
     }
