@@ -133,13 +133,16 @@ fn the_background_scrub_finds_and_repairs_corrupt_entries() {
 
 #[test]
 fn doctor_reports_a_queues_newest_message_that_is_corrupt_on_all_members() {
-    let cluster = Cluster::start_with("memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0");
+    let mut cluster = Cluster::start_with("memoryBudgetBytes=33554432\nlogScrubBytesPerSecond=0");
     let (leader, _) = cluster.await_leader(None);
     create_topics(&cluster, leader);
     send_marked(&cluster, leader, MARK);
     send_filler(&cluster, leader, FILLER_BODIES);
     cluster.await_equal_logs(LIMIT);
+    // A running member could repair its entry from a peer whose bit is not flipped yet.
+    (0..MEMBERS).for_each(|member| cluster.process_mut(member).pause());
     (0..MEMBERS).for_each(|member| flip_a_bit_of(&segment(&cluster, member), MARK));
+    (0..MEMBERS).for_each(|member| cluster.process_mut(member).resume());
     let said = cluster.ask_admin(&["doctor"]);
     let finding = format!("cannot read the newest message of {MARKED_TOPIC}, queue 0");
     assert_eq!((said.code, said.printed.matches(&finding).count()), (2, MEMBERS), "{said:?}");
