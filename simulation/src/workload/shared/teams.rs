@@ -8,6 +8,7 @@ use raftmq_model::mqtt::{self, Packet, Publish};
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::credentials::Credentials;
+use raftmq_protocol::gateway::Target;
 use raftmq_protocol::record::records;
 
 use super::amqp::{CONSUME_OK, SELECT_OK, call};
@@ -15,6 +16,7 @@ use super::link::Link;
 use super::mqtt::connect;
 use super::{Clients, PULLERS, REQUEST_TIMEOUT, TOPICS};
 use crate::clients::{SECRET, USER};
+use crate::cluster::client_address;
 use crate::features::Feature;
 use crate::workload::{message, operator};
 
@@ -265,17 +267,35 @@ impl Clients {
         let mut pull = message::pull(PULLERS, CARS, 0, 0);
         signature::sign(&mut pull, &Credentials::new(SHOP, SECRET));
         let client = RemotingClient::new(ClientOptions::default(), None);
-        let Ok(answer) = client.invoke(&self.any_member(0), pull, REQUEST_TIMEOUT).await else {
+        let member = self.below(self.cluster.members.len());
+        let before = self.applied_rules_of_shop(member);
+        let Ok(answer) = client.invoke(&client_address(0, member), pull, REQUEST_TIMEOUT).await
+        else {
             return;
         };
+        let after = self.applied_rules_of_shop(member);
         let is_stopped = answer.code == response::NO_PERMISSION
             && answer.remark.is_some_and(|it| it.contains("position"));
         self.expect(!is_stopped, ALLOWED, "a pull stops at a denied message");
-        self.expect(
-            records(&answer.body).map_while(Result::ok).all(|it| it.body != self.body(SALARY)),
-            DENIED,
-            "the shop pulls a position",
-        );
+        for record in records(&answer.body).map_while(Result::ok) {
+            let topic = Target::of_message(record.topic, record.properties).mqtt_topic;
+            let topic = topic.as_deref().unwrap_or(record.topic);
+            // A pull is authorized on arrival. While it waits, a lagging member may apply a denial and later messages.
+            let is_denied_meanwhile = before.as_ref().is_some_and(|rules| !rules.contains(topic))
+                && after.as_ref().is_none_or(|rules| rules.contains(topic));
+            self.expect(
+                record.body != self.body(SALARY) || is_denied_meanwhile,
+                DENIED,
+                &format!("the shop pulls {topic} at n{member}"),
+            );
+        }
+    }
+
+    /// Returns the shop's rules as JSON, as far as a member has applied them. Returns `None` if the member is down.
+    fn applied_rules_of_shop(&self, member: usize) -> Option<String> {
+        let view = self.cluster.members[member].live(0)?.view;
+        let account = view.with_state(|state| state.accounts().get(SHOP).cloned());
+        Some(account.map(|it| it.describe(SHOP)).unwrap_or_default())
     }
 
     pub(super) async fn delete_teams(&self) {
