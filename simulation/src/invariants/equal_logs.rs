@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_log::fault::SimDisk;
-use raft_log::{Log, LogIndex, LogOptions, SpreadDisk};
+use raft_log::{Log, LogIndex, LogOptions, SpreadDisk, Term};
 use raftmq_encryption::{Envelope, KeyId, Seal};
 use raftmq_protocol::light_queue;
 use raftmq_protocol::message_id::OffsetMessageId;
@@ -169,6 +169,12 @@ impl EqualLogs {
     /// The index of the last entry that was seen as committed.
     pub fn committed(&self) -> u64 {
         self.entries.len() as u64
+    }
+
+    /// The index of the last committed entry in a log that ends with this term and index. A deposed leader's log may
+    /// continue with other entries: it holds no committed entry of a term later than its last entry's.
+    pub fn held_by(&self, term: Term, last: LogIndex) -> u64 {
+        self.entries.partition_point(|entry| entry.index <= last && entry.term <= term) as u64
     }
 
     /// Forgets the entries after an index, because all disks that held them have lost them. Returns the

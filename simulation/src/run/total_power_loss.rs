@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_log::{LogError, Opened};
+use raft_log::{LogError, LogIndex, Opened, Term};
 use tokio::time::{Instant, sleep};
 
 use super::World;
@@ -148,11 +148,12 @@ impl Inspector {
             let ends = Vec::from_iter(ends);
             let (term, last) = ends.iter().map(|it| (it.term, it.index)).max().unwrap_or_default();
             let committed = group.equal_logs.committed();
+            let held = group.equal_logs.held_by(term, last);
             let kept_to = match ends.iter().any(|end| end.is_damaged) {
-                true => group.equal_logs.doubt_after(last),
-                false => group.equal_logs.truncate_after(last),
+                true => group.equal_logs.doubt_after(held),
+                false => group.equal_logs.truncate_after(held),
             };
-            group.equal_state.truncate_after(last);
+            group.equal_state.truncate_after(held);
             let name = cluster::group_name(number);
             world.trace.tell(format_args!(
                 "the furthest log of {name} ends with entry {last} of term {term}; {committed} were committed"
@@ -167,8 +168,8 @@ impl Inspector {
 /// not be repaired.
 #[derive(Default)]
 struct LogEnd {
-    term: u64,
-    index: u64,
+    term: Term,
+    index: LogIndex,
     is_damaged: bool,
 }
 
@@ -178,11 +179,11 @@ fn end_of_log(world: &World, number: usize, group: usize) -> Result<LogEnd, LogE
     let options = world.cluster.log_options(number, group);
     Ok(match segments::examine(&member.machine.disk, &member.log_dirs[group], options)? {
         Opened::Whole(log) => {
-            LogEnd { term: log.last_term().0, index: log.last_index().0, is_damaged: false }
+            LogEnd { term: log.last_term(), index: log.last_index(), is_damaged: false }
         }
         Opened::Damaged(log) => {
             let before = &log.damage().before;
-            LogEnd { term: before.term.0, index: before.index.0, is_damaged: true }
+            LogEnd { term: before.term, index: before.index, is_damaged: true }
         }
         Opened::Headless(_) => LogEnd { is_damaged: true, ..LogEnd::default() },
     })

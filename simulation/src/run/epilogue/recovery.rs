@@ -176,12 +176,8 @@ impl Epilogue<'_> {
             .trace
             .tell(format_args!("n{number} is recovered with entry {last} of term {term}"));
         self.set_strangers(&Machines::new());
-        // A log holds no committed entry of a term later than its last entry's.
-        let held = self.inspector.seen().groups[GROUP]
-            .equal_logs
-            .entries()
-            .partition_point(|entry| entry.index <= last && entry.term <= term);
-        self.truncate_after(held as u64);
+        let held = self.inspector.seen().groups[GROUP].equal_logs.held_by(term, last);
+        self.truncate_after(held);
         Some(number)
     }
 }
