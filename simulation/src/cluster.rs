@@ -622,7 +622,10 @@ async fn watch_processes(cluster: Arc<Cluster>) {
             let is_hopeless = *code == Fatal::LogCorrupt.exit_code()
                 && !member.has_started()
                 && cluster.has_unrepairable_flip(number);
-            if !is_hopeless
+            // A running member exits once it has waited a minute to apply such an entry.
+            let gave_up = *code == Fatal::PageUnreadable.exit_code()
+                && cluster.is_blocked_by_unrepairable_flip(number);
+            if !(is_hopeless || gave_up)
                 && !member.excused.lock().unwrap_or_else(PoisonError::into_inner).contains(code)
             {
                 cluster.findings.report("no member ends by itself", format!("{name}: {reason}"));

@@ -232,6 +232,15 @@ impl Cluster {
         self.unrepaired().iter().any(|flip| flip.member == number && self.holders(flip).is_empty())
     }
 
+    /// Whether such a bit is in the next entry that the machine's member has to apply.
+    pub fn is_blocked_by_unrepairable_flip(&self, number: usize) -> bool {
+        self.unrepaired().iter().filter(|flip| flip.member == number).any(|flip| {
+            let live = self.members[number].live(flip.group);
+            live.is_some_and(|it| it.view.applied().0 + 1 == flip.index)
+                && self.holders(flip).is_empty()
+        })
+    }
+
     /// Reverts the bit flips that no member can repair, before the checks read the disks.
     pub fn revert_unrepairable_flips(&self) {
         for flip in self.unrepaired().iter().filter(|flip| self.holders(flip).is_empty()) {

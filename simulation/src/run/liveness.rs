@@ -192,6 +192,12 @@ async fn converges(world: &World) -> Option<Duration> {
         if holds > held {
             (held, gained_at) = (holds, Instant::now());
         }
+        // A member waits a minute for an entry that nobody can repair, and only then restarts.
+        let is_blocked = |number| world.cluster.is_blocked_by_unrepairable_flip(number);
+        if gained_at.elapsed() >= CONVERGE_LIMIT && (0..world.cluster.members.len()).any(is_blocked)
+        {
+            gained_at = Instant::now();
+        }
         if gained_at.elapsed() >= CONVERGE_LIMIT || began.elapsed() >= CATCH_UP_LIMIT {
             let what = format!("not within {:?}: {}", began.elapsed(), describe(world));
             world.findings.report(CONVERGES, what);
