@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raftmq_base::hooks::buggify;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
@@ -288,6 +289,40 @@ fn a_leader_transfers_leadership_if_it_alone_cannot_reach_the_name_server() {
             assert_eq!(cluster.leader(0), Some(0));
         });
     }
+}
+
+#[test]
+fn a_new_leader_that_cannot_apply_its_log_hands_over() {
+    const HANG_MS: u64 = 1 << 40;
+    let trial = |seed: &u64| {
+        with_group(*seed, "", |cluster, producer| async move {
+            let status = |member: usize| cluster.members[member].status(0).unwrap();
+            let leader = cluster.leader(0).unwrap();
+            // The first applier that draws a lag hangs for the rest of the run.
+            buggify::begin(HANG_MS, false);
+            while buggify::chosen().is_empty() {
+                producer.send_to(&client_address(0, leader)).await;
+                sleep(PAUSE).await;
+            }
+            buggify::begin(0, false);
+            sleep(2 * PAUSE).await;
+            let is_hung = |member: &usize| status(*member).applied < status(*member).commit;
+            let hung = match Vec::from_iter((0..MEMBERS).filter(is_hung))[..] {
+                [follower] if follower != leader => follower,
+                _ => return false,
+            };
+            transfer_leader(0, leader, Some(hung)).await;
+            assert_eq!(status(leader).leader, Some(status(hung).member));
+            assert_eq!(cluster.leader(0), None);
+
+            sleep(LIMIT).await;
+            let successor = cluster.leader(0).expect("a healthy member serves");
+            let code = producer.send_to(&client_address(0, successor)).await;
+            assert_eq!(code, Some(response::SUCCESS));
+            true
+        })
+    };
+    assert!((0..8).filter(trial).count() > 0, "no seed made a single follower hang");
 }
 
 #[test]

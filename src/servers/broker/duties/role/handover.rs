@@ -1,6 +1,7 @@
 //! Collects the voters' [figures](super::candidate), and hands over when [`raftmq_replication::succession`] says so.
 //!
-//! Invariant: only a serving leader hands over, and a healthy one without a held address asks its peers nothing.
+//! Invariant: a new leader hands over only once it serves or is stalled, and a healthy one without a held address asks
+//! its peers nothing.
 
 use std::sync::Arc;
 
@@ -57,8 +58,9 @@ pub async fn run(leadership: Arc<Leadership>) {
 /// Returns the figures that the leader has without asking, and its report, if another member could be better.
 fn own_figures(leadership: &Leadership) -> Option<(Figures, ExtFields)> {
     let member = &leadership.member;
-    let mut group =
-        member.replica.disk_figures().filter(|_| member.serving() && !member.is_stopping())?;
+    // A new leader serves once it has applied its log, which a damaged entry or a hung disk can prevent.
+    let may_hand_over = (member.serving() || member.progress.is_stalled()) && !member.is_stopping();
+    let mut group = member.replica.disk_figures().filter(|_| may_hand_over)?;
     let mut report = ExtFields::default();
     candidate::describe(leadership, &mut report);
     candidate::read(&mut group.leader, &report, &report);
