@@ -27,6 +27,8 @@ use crate::features::Feature;
 const HELD_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 9, 1);
 const NAME_SERVER_PORT: u16 = 9876;
 const ROUTER_PERIOD: Duration = Duration::from_millis(100);
+/// Covers the network's latency, and the rounding of a heartbeat interval to whole ticks.
+const HEARTBEAT_MARGIN_MS: u64 = 100;
 
 impl Epilogue<'_> {
     pub(super) async fn run_held_site(&mut self) -> Option<()> {
@@ -82,6 +84,10 @@ impl Epilogue<'_> {
             (file.namesrv_listen_port, file.name_server) =
                 (NAME_SERVER_PORT, Some(hosted.clone().into()));
             file.name_servers_follow_members = true;
+            // Injected late ticks stretch a heartbeat interval up to fourfold. An election that they cause would look
+            // like a handover.
+            let silence_max_ms = 4 * file.raft_heartbeat_interval_ms + HEARTBEAT_MARGIN_MS;
+            file.raft_election_timeout_ms = file.raft_election_timeout_ms.max(silence_max_ms);
             file.namesrv_addr.extend(all.iter().map(|number| name_server_of(*number)));
         });
         self.start(&all);
