@@ -7,7 +7,7 @@
 
 use std::task::Poll;
 
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{HardState, Message, MessageType};
 use raft::{Ready, StateRole, Storage as _};
 use raft_log::{Boundary, Disk, LogError, LogIndex};
 use tokio::time::Instant;
@@ -219,9 +219,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             "installing a snapshot"
         );
         self.sync_term_before_truncation(&ready).await?;
-        if let Some(hard_state) = ready.hs() {
+        if let Some(hard_state) = hard_state_at_snapshot(&ready) {
             self.hard_state.give(hard_state.clone());
-            self.raft.mut_store().set_hard_state(hard_state.clone());
+            self.raft.mut_store().set_hard_state(hard_state);
         }
         while let Err(error) = self.raft.mut_store().install_received(&snapshot, &received) {
             self.wait_for_space(error).await?;
@@ -254,6 +254,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     }
 }
 
+/// Returns the hard state to store with a `Ready`'s snapshot. If an append arrived right after the snapshot, the same
+/// `Ready` commits later entries too, and the log would refuse a snapshot that ends before its commit index.
+fn hard_state_at_snapshot(ready: &Ready) -> Option<HardState> {
+    let mut hard_state = ready.hs()?.clone();
+    hard_state.commit = hard_state.commit.min(ready.snapshot().get_metadata().index);
+    Some(hard_state)
+}
+
 /// Lets the tasks that were just woken run. Unlike tokio's own yield, this does not poll the sockets first.
 async fn let_others_run() {
     let mut yielded = false;
@@ -265,4 +273,59 @@ async fn let_others_run() {
         Poll::Pending
     })
     .await;
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::path::Path;
+
+    use raft::eraftpb::Entry;
+    use raft::{Config, RawNode};
+    use raft_log::fault::SimDisk;
+    use raft_log::{Log, LogOptions, Position, SEGMENT_BYTES_MIN};
+
+    use super::*;
+
+    fn open(member: &str) -> Log<SimDisk> {
+        let mut options = LogOptions::new("cluster", "group", member, vec![1, 2, 3]);
+        options.segment_bytes = SEGMENT_BYTES_MIN;
+        Log::open(SimDisk::new(), Path::new("/log"), options).unwrap()
+    }
+
+    fn entry(index: u64) -> Entry {
+        Entry { index, term: 1, data: vec![7; 4_000].into(), ..Entry::default() }
+    }
+
+    #[test]
+    fn a_snapshot_is_installed_although_the_same_ready_commits_later_entries() {
+        let mut leader = open("n0");
+        leader.append(&Vec::from_iter((1..=40).map(entry))).unwrap();
+        leader.begin_sync().wait().unwrap();
+        let boundary = leader.reader().boundary_before(Position(SEGMENT_BYTES_MIN));
+        let snapshot = leader.snapshots().save(boundary.unwrap().unwrap(), b"state");
+        let snapshot = snapshot.unwrap().to_raft();
+        let index = snapshot.get_metadata().index;
+
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let mut follower = RawNode::new(&Config::new(2), open("n1"), &logger).unwrap();
+        let mut offer = Message { from: 1, to: 2, term: 1, ..Message::default() };
+        let mut append = Message { index, log_term: 1, commit: index + 1, ..offer.clone() };
+        offer.set_msg_type(MessageType::MsgSnapshot);
+        offer.set_snapshot(snapshot.clone());
+        append.set_msg_type(MessageType::MsgAppend);
+        append.set_entries(vec![entry(index + 1)].into());
+        follower.step(offer).unwrap();
+        follower.step(append).unwrap();
+
+        let ready = follower.ready();
+        assert_eq!(ready.hs().unwrap().commit, index + 1);
+        let log = follower.mut_store();
+        log.set_hard_state(hard_state_at_snapshot(&ready).unwrap());
+        log.install_snapshot(&snapshot).unwrap();
+        log.append(ready.entries()).unwrap();
+        assert_eq!((log.first_index(), log.last_index().0), (Ok(index + 1), index + 1));
+        assert_eq!(log.initial_state().unwrap().hard_state.term, 1);
+        assert!(ready.committed_entries().is_empty(), "a later `Ready` hands the entry over");
+    }
 }
