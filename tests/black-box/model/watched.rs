@@ -24,6 +24,8 @@ impl WatchedSockets {
     /// Runs `work`. A disturbance lasts from a leader change until the name server names a leader that serves.
     pub async fn watch<T>(&self, name_server: &str, work: impl Future<Output = T>) -> T {
         let mut known = self.serving_term(name_server).await;
+        // A watch that never sees a leader would relax the model's checks for the whole run.
+        assert!(known.is_some(), "the name server names no leader that serves");
         let watch = async {
             loop {
                 self.sleep(PERIOD_MS).await;
