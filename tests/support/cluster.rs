@@ -187,9 +187,13 @@ impl Cluster {
 /// The program under test. Cargo and nextest name it when they run a test; a library cannot know it at compile time.
 pub fn built() -> &'static Path {
     static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
-        // A debugger starts the test program itself, from `deps/` beside the program.
-        let beside = || std::env::current_exe().unwrap().parent().unwrap().with_file_name("raftmq");
-        std::env::var_os("CARGO_BIN_EXE_raftmq").map_or_else(beside, PathBuf::from)
+        // A debugger starts the test binary without Cargo. That binary lies somewhere below the program's directory.
+        let above = || {
+            let test = std::env::current_exe().unwrap();
+            let found = test.ancestors().map(|it| it.join("raftmq")).find(|it| it.is_file());
+            found.expect("run `cargo build`, or set CARGO_BIN_EXE_raftmq")
+        };
+        std::env::var_os("CARGO_BIN_EXE_raftmq").map_or_else(above, PathBuf::from)
     });
     &PROGRAM
 }
