@@ -7,6 +7,10 @@ use std::time::Duration;
 
 use raftmq_model::amqp;
 use raftmq_model::mqtt::Connect;
+use raftmq_protocol::code::request::{
+    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, UPDATE_AND_CREATE_TOPIC_LIST,
+};
+use raftmq_protocol::code::response::SERVICE_NOT_AVAILABLE;
 use serde_json::{Value, json};
 
 use super::shop::Shop;
@@ -21,8 +25,6 @@ use crate::support::steady::STEADY;
 use crate::support::{accounts, official, poll};
 
 const SUITE_LIMIT: Duration = Duration::from_secs(600);
-const UPDATE_AND_CREATE_TOPIC_LIST: i32 = 18;
-const UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: i32 = 225;
 
 struct Browser {
     suites: PathBuf,
@@ -132,9 +134,14 @@ fn the_web_console_searches_and_sorts_ten_thousand_topics_and_consumer_groups() 
         (UPDATE_AND_CREATE_TOPIC_LIST, "topicConfigList", "topicName"),
     ] {
         let all: Vec<Value> = (0..10_000).map(|at| json!({key: format!("many-{at}")})).collect();
-        for some in all.chunks(1000) {
+        // A debug build can take over a second for 1,000 topics, and on a busy machine its leader then hands over.
+        for some in all.chunks(100) {
             let body = json!({list: some}).to_string();
-            wire.call(code, json!({}), body.as_bytes()).unwrap().succeeded().unwrap();
+            let answer = poll::until("a leader answers", LIMIT, || {
+                let answer = wire.call(code, json!({}), body.as_bytes()).unwrap();
+                (answer.code != SERVICE_NOT_AVAILABLE).then_some(answer)
+            });
+            answer.succeeded().unwrap();
         }
     }
     let port = held.numbers()[0];
