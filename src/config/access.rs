@@ -2,7 +2,7 @@
 //!
 //! Invariant: if authentication is enabled, brokers and name servers have credentials for their own requests.
 
-use raftmq_protocol::credentials::Credentials;
+use raftmq_protocol::credentials::{Credentials, ServerCredentials};
 
 use super::broker_rules::contradiction;
 use super::{Problem, Properties};
@@ -11,10 +11,10 @@ use super::{Problem, Properties};
 pub(super) fn complete(
     authenticates: bool,
     first_user: &Option<Credentials>,
-    own: &mut Option<Credentials>,
+    own: &mut Option<ServerCredentials>,
 ) -> Result<(), Problem> {
     if own.is_none() {
-        own.clone_from(first_user);
+        *own = first_user.clone().map(ServerCredentials::from);
     }
     if authenticates && own.is_none() {
         let fix = "set the credentials of brokers and name servers, the same in all their files: \

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 
 use raftmq_encryption::Cipher;
 use raftmq_net::balancers::Balancers;
-use raftmq_protocol::credentials::{Credentials, Secret};
+use raftmq_net::networks::Networks;
+use raftmq_protocol::credentials::{Credentials, Secret, ServerCredentials};
 
 use super::delay_levels::DelayLevels;
 use super::setting::{Address, FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress};
@@ -164,6 +165,9 @@ settings_with_tls! {
     }
 
     "Access" => {
+        [Equal] trusted_networks: Networks = "trustedNetworks", "", "", Any,
+            "The IP addresses and networks that are served without an account, separated by commas. This machine always \
+             is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         [Equal] authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
             "Whether clients and tools have to sign their requests as a user: see docs/deploy/security.md. Set \
              innerClientAuthenticationCredentials on all brokers and name servers first.";
@@ -172,7 +176,7 @@ settings_with_tls! {
         [Equal] init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
             "The initial super user, {\"username\":\"NAME\",\"password\":\"SECRET\"}. Once updateUser has changed that \
              user, this key no longer applies.";
-        [Equal] inner_client_authentication_credentials: Option<Credentials> =
+        [Equal] inner_client_authentication_credentials: Option<ServerCredentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which brokers and name servers sign requests to each other, \
              {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \

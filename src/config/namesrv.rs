@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use raftmq_protocol::credentials::Credentials;
+use raftmq_net::networks::Networks;
+use raftmq_protocol::credentials::{Credentials, ServerCredentials};
 
 use super::table::Allowed::{Any, Between};
 use super::tls::settings_with_tls;
@@ -74,12 +75,15 @@ settings_with_tls! {
     }
 
     "Access" => {
+        trusted_networks: Networks = "trustedNetworks", "", "", Any,
+            "The IP addresses and networks that are served without an account, separated by commas. This machine always \
+             is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
             "Whether clients, tools and brokers have to sign their requests: see docs/deploy/security.md. \
              Users and their permissions come from the brokers.";
         init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
             "The initial super user, the same as in the brokers' files.";
-        inner_client_authentication_credentials: Option<Credentials> =
+        inner_client_authentication_credentials: Option<ServerCredentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which brokers and name servers sign requests to each other, \
              {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \

@@ -4,7 +4,8 @@ use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use raftmq_protocol::credentials::{Credentials, Secret};
+use raftmq_net::networks::Networks;
+use raftmq_protocol::credentials::{Secret, ServerCredentials};
 use serde_json::{Map, Value};
 
 use super::table::Allowed::{Any, Between};
@@ -38,9 +39,12 @@ settings_with_tls! {
     }
 
     "Access" => {
+        trusted_networks: Networks = "trustedNetworks", "", "", Any,
+            "The IP addresses and networks that are served without an account, separated by commas. This machine always \
+             is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
             "Whether clients have to sign their calls. The brokers verify signatures and permissions.";
-        inner_client_authentication_credentials: Option<Credentials> =
+        inner_client_authentication_credentials: Option<ServerCredentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which this proxy signs requests to brokers and name servers, the same as in their \
              files, {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}.";
@@ -132,7 +136,10 @@ mod tests {
             "innerClientAuthenticationCredentials": "{\"accessKey\": \"own\", \"secretKey\": \"a-long-secret\"}"}"#;
         let config = ProxyConfig::from_text(json).unwrap();
         assert_eq!((config.grpc_server_port, config.authentication_enabled), (18_081, true));
-        assert_eq!(config.inner_client_authentication_credentials.unwrap().access_key, "own");
+        assert_eq!(
+            config.inner_client_authentication_credentials.unwrap().signing.access_key,
+            "own"
+        );
         for (json, words) in
             [(r#"{"enableACL": true}"#, "set authenticationEnabled"), ("{ a: 1 }", "no valid JSON")]
         {

@@ -8,7 +8,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use raftmq_net::balancers::Balancers;
-use raftmq_protocol::credentials::{Credentials, Secret};
+use raftmq_net::networks::Networks;
+use raftmq_protocol::credentials::{Credentials, Secret, ServerCredentials};
 
 /// A type of configuration values.
 pub trait Setting: Sized {
@@ -119,12 +120,21 @@ impl Setting for Address {
     }
 }
 
-impl Setting for Balancers {
+impl Setting for Networks {
     fn parse(text: &str) -> Result<Self, String> {
         text.parse()
     }
     fn render(&self) -> String {
         self.to_string()
+    }
+}
+
+impl Setting for Balancers {
+    fn parse(text: &str) -> Result<Self, String> {
+        text.parse()
+    }
+    fn render(&self) -> String {
+        self.0.to_string()
     }
 }
 
@@ -161,6 +171,28 @@ impl Setting for Option<Credentials> {
         let Some(credentials) = self else { return String::new() };
         let name = serde_json::Value::from(credentials.access_key.as_str());
         format!(r#"{{"accessKey":{name},"secretKey":"{}"}}"#, Secret::MASK)
+    }
+}
+
+/// Rendered like the credentials that sign, so that members in different rounds of a rotation show the same text.
+impl Setting for Option<ServerCredentials> {
+    const SECRET: bool = true;
+    fn parse(text: &str) -> Result<Self, String> {
+        if Option::<Credentials>::parse(text)?.is_none() {
+            return Ok(None);
+        }
+        let expected =
+            r#"{"accessKey":"NAME","secretKey":"SECRET","acceptedSecretKey":"ANOTHER-SECRET"}"#;
+        let is_whole =
+            |read: &ServerCredentials| read.secrets().all(|it| !it.expose().trim().is_empty());
+        serde_json::from_str(text)
+            .ok()
+            .filter(is_whole)
+            .map(Some)
+            .ok_or_else(|| expected.to_owned())
+    }
+    fn render(&self) -> String {
+        self.as_ref().map(|it| it.signing.clone()).render()
     }
 }
 

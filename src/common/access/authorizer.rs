@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_protocol::code::response;
-use raftmq_protocol::credentials::Credentials;
+use raftmq_protocol::credentials::{Credentials, Secret, ServerCredentials};
 
 use super::account::{Account, subject};
 use super::accounts::Accounts;
@@ -32,7 +32,7 @@ pub struct AuthorizerOptions {
     /// The initial super user, defined in the configuration.
     pub first_user: Option<Credentials>,
     /// The internal credentials with which brokers and name servers sign.
-    pub own: Option<Credentials>,
+    pub own: Option<ServerCredentials>,
     /// Requests that need no signature.
     pub open: BTreeSet<i32>,
     /// Requests that any authenticated user may send.
@@ -44,7 +44,8 @@ pub struct AuthorizerOptions {
 pub struct Authorizer {
     options: AuthorizerOptions,
     first_user: Option<Arc<Account>>,
-    own: Option<Arc<Account>>,
+    /// The internal user, once for each valid secret.
+    own: Vec<Arc<Account>>,
 }
 
 /// The identity of a request's sender.
@@ -106,11 +107,10 @@ impl Caller {
 impl Authorizer {
     /// Returns a guard for these settings.
     pub fn new(options: AuthorizerOptions) -> Authorizer {
-        let account = |credentials: &Option<Credentials>| {
-            let secret = credentials.as_ref()?.secret_key.clone();
-            Some(Arc::new(Account::new(secret, true)))
-        };
-        Authorizer { first_user: account(&options.first_user), own: account(&options.own), options }
+        let account = |secret: &Secret| Arc::new(Account::new(secret.clone(), true));
+        let first_user = options.first_user.as_ref().map(|it| account(&it.secret_key));
+        let own = options.own.iter().flat_map(ServerCredentials::secrets).map(account).collect();
+        Authorizer { first_user, own, options }
     }
 
     /// Returns the settings.
@@ -172,13 +172,17 @@ impl Authorizer {
 
     /// Returns the cluster's internal user if it signed the request. Needs no stored accounts.
     pub fn own_signer(&self, command: &RemotingCommand) -> Option<Caller> {
-        let caller = self.own_user(command.ext_fields.get(signature::ACCESS_KEY)?)?;
-        signature::is_signed_with(command, &caller.account.as_ref()?.secret).then_some(caller)
+        let name = command.ext_fields.get(signature::ACCESS_KEY)?;
+        self.own_user(name, |account| signature::is_signed_with(command, &account.secret))
     }
 
-    fn own_user(&self, name: &str) -> Option<Caller> {
-        self.options.own.as_ref().filter(|own| own.access_key == name)?;
-        Some(Caller::user(name, self.own.as_ref()?))
+    fn is_own(&self, name: &str) -> bool {
+        self.options.own.as_ref().is_some_and(|own| own.signing.access_key == name)
+    }
+
+    fn own_user(&self, name: &str, signed: impl Fn(&Account) -> bool) -> Option<Caller> {
+        let account = self.own.iter().find(|account| self.is_own(name) && signed(account))?;
+        Some(Caller::user(name, account))
     }
 
     /// Looks up a user who was authenticated earlier or by another server. `was_super` distinguishes the cluster's
@@ -192,7 +196,7 @@ impl Authorizer {
         name: &str,
         was_super: bool,
     ) -> Result<Caller, Denied> {
-        match self.own_user(name).filter(|_| was_super) {
+        match self.own_user(name, |_| was_super) {
             Some(own) => Ok(own),
             None => self.of_accounts(accounts, name),
         }
@@ -246,9 +250,9 @@ impl Authorizer {
             return Err(Denied::unknown(remark));
         };
         let has_signed = |caller: &Caller| caller.account.as_deref().is_some_and(&signed);
-        let known = match self.own_user(name) {
-            Some(own) if has_signed(&own) => return Ok(own),
-            Some(_) => self.of_accounts(accounts, name).ok(),
+        let known = match self.own_user(name, &signed) {
+            Some(own) => return Ok(own),
+            None if self.is_own(name) => self.of_accounts(accounts, name).ok(),
             None => Some(self.of_accounts(accounts, name)?),
         };
         known.filter(has_signed).ok_or_else(|| Denied::unknown("check signature failed."))
@@ -278,7 +282,6 @@ mod tests {
 
     use raftmq_protocol::body::PolicyEntryInfo;
     use raftmq_protocol::code::request;
-    use raftmq_protocol::credentials::Secret;
 
     use super::*;
     use crate::policy::Rule;
@@ -289,7 +292,7 @@ mod tests {
             authenticates: true,
             authorizes: true,
             first_user: Some(Credentials::new("first", "f")),
-            own: Some(Credentials::new("broker", "b")),
+            own: Some(Credentials::new("broker", "b").into()),
             open: [request::GET_BROKER_CLUSTER_INFO].into(),
             open_to_users: [request::GET_BROKER_CONFIG].into(),
         })

@@ -4,22 +4,22 @@
 //!
 //! Invariant: no header is read from an address that is not listed.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
-use std::sync::Arc;
-use std::{fmt, io};
 
-use ipnet::IpNet;
 use tokio::net::TcpStream;
 
-/// A semicolon-separated list of trusted addresses and networks. Cheap to clone.
+use crate::networks::Networks;
+
+/// The addresses and networks of trusted load balancers. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Balancers(Arc<[IpNet]>);
+pub struct Balancers(pub Networks);
 
 impl Balancers {
     /// Returns whether a connection from this address may start with a PROXY header.
     pub fn contains(&self, address: IpAddr) -> bool {
-        self.0.iter().any(|network| network.contains(&address.to_canonical()))
+        self.0.contains(address)
     }
 
     /// Returns the client address of a new connection. Consumes the PROXY header, if any, and no other bytes.
@@ -42,18 +42,7 @@ impl FromStr for Balancers {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Balancers, String> {
-        let parts = text.split([';', ',']).map(str::trim).filter(|part| !part.is_empty());
-        let network = |part: &str| {
-            let network = part.parse().or_else(|_| part.parse::<IpAddr>().map(IpNet::from));
-            network.map_err(|_| "IP addresses or networks: 10.0.0.1;10.0.1.0/24".to_owned())
-        };
-        parts.map(network).collect::<Result<_, _>>().map(Balancers)
-    }
-}
-
-impl fmt::Display for Balancers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&Vec::from_iter(self.0.iter().map(IpNet::to_string)).join(";"))
+        text.parse().map(Balancers)
     }
 }
 

@@ -13,6 +13,7 @@ pub mod balancers;
 #[cfg(all(feature = "http", not(madsim)))]
 pub mod http_server;
 pub mod keepalive;
+pub mod networks;
 #[cfg(not(madsim))]
 mod proxy_header;
 pub mod remoting;
@@ -25,3 +26,4 @@ pub mod tls;
 #[path = "tls/absent.rs"]
 pub mod tls;
 pub mod tls_settings;
+pub mod trusted_networks;

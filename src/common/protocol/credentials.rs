@@ -57,6 +57,30 @@ impl Credentials {
     }
 }
 
+/// The credentials with which the servers of a cluster sign requests to each other.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct ServerCredentials {
+    /// What this server signs with.
+    #[serde(flatten)]
+    pub signing: Credentials,
+    /// A second secret that is valid while the first is rotated.
+    #[serde(rename = "acceptedSecretKey", default)]
+    pub accepted_secret_key: Option<Secret>,
+}
+
+impl ServerCredentials {
+    /// Returns the secrets with which other servers may sign, this server's own first.
+    pub fn secrets(&self) -> impl Iterator<Item = &Secret> {
+        std::iter::once(&self.signing.secret_key).chain(&self.accepted_secret_key)
+    }
+}
+
+impl From<Credentials> for ServerCredentials {
+    fn from(signing: Credentials) -> ServerCredentials {
+        ServerCredentials { signing, accepted_secret_key: None }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

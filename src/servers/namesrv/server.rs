@@ -103,7 +103,8 @@ impl NameServer {
         };
         let period = Duration::from_millis(config.scan_not_active_broker_interval_ms);
         let authorizer = auth::authorizer(&config);
-        let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+        let credentials =
+            config.inner_client_authentication_credentials.clone().map(|it| Arc::new(it.signing));
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
         let state = Arc::new(Mutex::new(Service::new(config, kv, known, 0)));

@@ -15,7 +15,8 @@ const STATUS_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns a client with the cluster's internal credentials. `servers` provides TLS for its connections.
 pub fn client(config: &BrokerConfig, servers: Option<Dialer>) -> RemotingClient {
-    let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+    let credentials =
+        config.inner_client_authentication_credentials.clone().map(|it| Arc::new(it.signing));
     RemotingClient::secured(ClientOptions::default(), Security { credentials, tls: servers }, None)
 }
 

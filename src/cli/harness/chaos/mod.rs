@@ -293,6 +293,7 @@ impl ChaosArgs {
         let user = config
             .inner_client_authentication_credentials
             .clone()
+            .map(|it| it.signing)
             .or(config.init_authentication_user.clone());
         let security = ClientSecurity::default()
             .with_credentials(user)

@@ -129,7 +129,7 @@ fn completed(identity: &Identity, given: &Publication, now_ms: i64) -> GatewayMe
 /// user.
 fn is_identity(access: &AccessControl, name: &str) -> bool {
     access.member.config.gateway_certificate_identity
-        && access.authorizer.options().own.as_ref().is_none_or(|own| own.access_key != name)
+        && access.authorizer.options().own.as_ref().is_none_or(|own| own.signing.access_key != name)
 }
 
 fn limits(config: &BrokerConfig) -> Limits {

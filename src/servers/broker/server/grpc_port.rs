@@ -85,7 +85,7 @@ async fn serve<T: Send + 'static>(
     let signatures = Signatures {
         are_required: config.authentication_enabled,
         checked_by: own_address(config),
-        own: config.inner_client_authentication_credentials.clone(),
+        own: config.inner_client_authentication_credentials.clone().map(|it| it.signing),
     };
     let security = Security::of_settings(tls, own)?.with_signatures(signatures);
     let security = security.with_connections_per_address(config.client_connections_max);

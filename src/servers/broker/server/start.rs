@@ -87,7 +87,8 @@ pub async fn start<H: Host>(
     options.client_addr.clone_from(&port.advertised_address);
     let replica = Replica::start(Bootstrap::Waits, options, log, sequencer, machine).await?;
     let agreement = Agreement::new(replica.status().into(), distrust.is_some());
-    let credentials = config.inner_client_authentication_credentials.clone().map(Arc::new);
+    let credentials =
+        config.inner_client_authentication_credentials.clone().map(|it| Arc::new(it.signing));
     let security = Security { credentials, tls: secured.servers };
     let Effects { waiters, inboxes, registrar } = effects;
     let member = Member {

@@ -10,7 +10,7 @@
 //! member's version.
 
 /// The highest level that this program knows.
-pub const LEVEL: u32 = 15;
+pub const LEVEL: u32 = 16;
 
 /// The lowest level at which this program writes: the highest of the last release, which every member therefore knows.
 /// A leader raises its group to this level before it serves.
@@ -94,3 +94,9 @@ pub const EARLY_STARTS: u32 = 15;
 
 /// From this level on, the AMQP routes of a deleted user keep the rights that the user had last.
 pub const FORMER_USERS: u32 = 15;
+
+/// From this level on, a member with accounts admits only peers that prove the servers' secret.
+pub const MEMBER_PROOFS: u32 = 16;
+
+/// From this level on, a user's previous password can stay valid for a time.
+pub const PREVIOUS_PASSWORDS: u32 = 16;

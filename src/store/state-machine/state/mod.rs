@@ -17,7 +17,7 @@ mod gateways;
 mod groups;
 mod invariants;
 mod kept_queues;
-pub(crate) mod level;
+pub mod level;
 mod light_queues;
 mod locks;
 mod offsets;
