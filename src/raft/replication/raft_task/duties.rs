@@ -40,19 +40,39 @@ pub(super) struct Leading {
     pub term: u64,
     /// Index of the empty entry that opens the term.
     pub first_index: u64,
-    /// The first entry of the term is applied, and the sequencer has begun the term.
-    pub has_begun: bool,
-    /// Index of the entry with the sequencer's opening proposal, once that is proposed.
-    pub opening_index: Option<u64>,
-    /// The term has begun, and the opening proposal, if there is one, is applied.
-    pub serving: bool,
+    pub phase: Phase,
+}
+
+/// The steps from an election to serving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The first entry of the term is not applied yet.
+    Elected,
+    /// The sequencer has begun the term, and its opening proposal waits for room.
+    Begun,
+    /// The opening proposal is in the entry with this index, which is not applied yet.
+    Opening(u64),
+    /// The opening proposal, if there is one, is applied.
+    Serving,
 }
 
 impl Leading {
+    /// Returns whether the sequencer has begun the term.
+    pub fn has_begun(&self) -> bool {
+        self.phase != Phase::Elected
+    }
+
+    pub fn is_serving(&self) -> bool {
+        self.phase == Phase::Serving
+    }
+
     /// Returns the entry that must be applied before this leader can take its next step towards serving.
     pub fn awaited(&self) -> Option<LogIndex> {
-        let index = if self.has_begun { self.opening_index } else { Some(self.first_index) };
-        index.filter(|_| !self.serving).map(LogIndex)
+        match self.phase {
+            Phase::Elected => Some(LogIndex(self.first_index)),
+            Phase::Opening(index) => Some(LogIndex(index)),
+            Phase::Begun | Phase::Serving => None,
+        }
     }
 }
 

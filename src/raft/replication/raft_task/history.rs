@@ -50,7 +50,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 self.lineage.propose(leading.first_index == 1);
             }
             None => {
-                if leading.serving && self.may_propose_control() && self.lineage.propose(false) {
+                if leading.is_serving() && self.may_propose_control() && self.lineage.propose(false)
+                {
                     self.naming = Some(HistoryIdEntry { term, index: last_index + 1 });
                     self.step_proposal(Entry::default());
                 }
@@ -63,7 +64,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             }
             Some(_) => {}
         }
-        if leading.has_begun {
+        if leading.has_begun() {
             self.lineage.note_entries();
         }
     }

@@ -15,7 +15,7 @@ use tokio::time::Duration;
 
 use super::RaftTask;
 use super::disks::GroupDisks;
-use super::duties::Leading;
+use super::duties::{Leading, Phase};
 use super::fatal::MemberError;
 use super::linger::Choice;
 use super::proposals::Sequenced;
@@ -37,13 +37,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             if let Some(term) = leads_in {
                 tracing::info!(group = %self.options.group, term, "elected leader");
                 self.election.early = None;
-                self.leading = Some(Leading {
-                    term,
-                    first_index,
-                    has_begun: false,
-                    opening_index: None,
-                    serving: false,
-                });
+                self.leading = Some(Leading { term, first_index, phase: Phase::Elected });
             }
         }
         let gate = if self.leading.is_some() {
@@ -65,13 +59,14 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         if leading.awaited().is_none_or(|awaited| applied < awaited) {
             return;
         }
-        if !std::mem::replace(&mut leading.has_begun, true) {
+        if leading.phase == Phase::Elected {
+            leading.phase = Phase::Begun;
             self.clock.begin_term(self.proposals.begin_term(Term(leading.term)));
             if self.proposals.opening().is_some() {
                 return;
             }
         }
-        leading.serving = true;
+        leading.phase = Phase::Serving;
         tracing::info!(
             group = %self.options.group, term = leading.term, applied = applied.0,
             "serving as leader"
@@ -88,8 +83,8 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             return Ok(());
         }
         self.propose_entry(leading, Some(opening));
-        let opening_index = Some(self.raft.raft.raft_log.last_index());
-        self.leading = Some(Leading { opening_index, ..leading });
+        let phase = Phase::Opening(self.raft.raft.raft_log.last_index());
+        self.leading = Some(Leading { phase, ..leading });
         self.ready().await?;
         Ok(())
     }
@@ -104,7 +99,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             group = %self.options.group, term = ended.term, in_flight = self.proposals.in_flight(),
             "no longer leader"
         );
-        if ended.has_begun {
+        if ended.has_begun() {
             self.proposals.end_term();
             self.clock.end_term();
         }
@@ -125,12 +120,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     pub(super) async fn propose(&mut self) -> Result<bool, MemberError> {
         if let Some(leading) = self.leading {
             self.refuse_less_urgent();
-            if leading.has_begun && !leading.serving && leading.opening_index.is_none() {
+            if leading.phase == Phase::Begun {
                 self.propose_opening(leading).await?;
             }
         }
         for _ in 0..self.options.entries_per_turn_max {
-            let Some(leading) = self.leading.filter(|leading| leading.serving) else {
+            let Some(leading) = self.leading.filter(|leading| leading.is_serving()) else {
                 return Ok(false);
             };
             if !self.may_propose() {
@@ -230,7 +225,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// Starts one read index round for all queued reads. Waits until this leader is serving, because raft would drop an
     /// earlier request.
     pub(super) fn ask_reads(&mut self) {
-        if self.leading.is_some_and(|leading| leading.serving)
+        if self.leading.is_some_and(|leading| leading.is_serving())
             && let Some(context) = self.reads.ask()
         {
             self.raft.read_index(context);

@@ -190,7 +190,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
     /// one.
     fn may_change(&mut self) -> bool {
         // A leader that serves has adopted every membership that earlier leaders left in its log.
-        let Some(leading) = self.leading.filter(|leading| leading.serving) else { return false };
+        let Some(leading) = self.leading.filter(|leading| leading.is_serving()) else {
+            return false;
+        };
         let current = &self.members.current;
         let is_pending = self.members.proposed > (leading.term, current.version);
 

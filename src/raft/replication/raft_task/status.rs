@@ -46,7 +46,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             } else {
                 self.known_leader()
             },
-            serving: self.leading.is_some_and(|leading| leading.serving),
+            serving: self.leading.is_some_and(|leading| leading.is_serving()),
             ..ReplicaStatus::default()
         }
     }

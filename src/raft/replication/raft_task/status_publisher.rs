@@ -62,7 +62,7 @@ impl StatusPublisher {
             role: role(node.raft.state),
             term: node.raft.term,
             leader: node.raft.leader_id,
-            serving: leading.is_some_and(|leading| leading.serving),
+            serving: leading.is_some_and(|leading| leading.is_serving()),
             connected,
             lost,
         };
