@@ -79,6 +79,12 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let opening = self.proposals.opening().expect("a leader without an opening serves at once");
         let has_space =
             !self.persist.lacks_space() && self.raft.store().has_segment_for(S::weight(&opening));
+        if !has_space && self.waits_for_space.is_due(String::new()) {
+            tracing::warn!(
+                group = %self.options.group, term = leading.term,
+                "this leader cannot serve, because its disk has no room for the term's first write: free space there"
+            );
+        }
         if !has_space || !self.may_propose() {
             return Ok(());
         }

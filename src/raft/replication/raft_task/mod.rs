@@ -43,6 +43,7 @@ use raft::eraftpb::MessageType;
 use raft::raw_node::is_local_msg;
 use raft::{RawNode, SnapshotStatus, StateRole};
 use raft_log::{Disk, Log, LogError, LogIndex, LogReader, ReceivedSnapshot};
+use raftmq_base::log_throttle::LogThrottle;
 use raftmq_base::member_name::MemberName;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -123,6 +124,8 @@ pub(super) struct RaftTask<D: Disk, S: Sequencer> {
     inbox: Inbox,
     proposals: Proposals<S>,
     leading: Option<Leading>,
+    /// Limits the log lines about an opening proposal that finds no room.
+    waits_for_space: LogThrottle,
     persist: Persist,
     hard_state: HardStateTracker,
     applying: Applying<S::Pending>,
@@ -191,6 +194,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
             inbox: Inbox { events: parts.events, commands: parts.commands, wake: parts.wake },
             proposals: Proposals::new(parts.sequencer, parts.queue),
             leading: None,
+            waits_for_space: LogThrottle::default(),
             persist: Persist::new(now),
             applying: Applying { applier: parts.applier, task: parts.applying, applied },
             fetches: Fetches::default(),
