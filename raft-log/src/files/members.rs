@@ -163,6 +163,22 @@ impl<D: Disk> MembersFile<D> {
     pub fn write(&self, membership: &GroupMembers) -> Result<(), LogError> {
         files::store_sealed(&self.disk, &self.dir, files::MEMBERS, &membership.encode())
     }
+
+    /// Returns whether [`MembersFile::require_proofs`] was called for this directory.
+    ///
+    /// # Errors
+    /// When disk I/O fails.
+    pub fn requires_proofs(&self) -> Result<bool, LogError> {
+        files::exists(&self.disk, &self.dir.join(files::PROOFS))
+    }
+
+    /// Records in an empty file that every member can prove the servers' secret; durable on return.
+    ///
+    /// # Errors
+    /// When disk I/O fails. All errors are fatal, except `NoSpace`.
+    pub fn require_proofs(&self) -> Result<(), LogError> {
+        files::replace_with(&self.disk, &self.dir, &self.dir.join(files::PROOFS), &[]).map(drop)
+    }
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ pub(crate) const RECOVERY_STATE: &str = "standing";
 pub(crate) const UNSYNCED: &str = "unsynced";
 pub(crate) const HEARD: &str = "heard";
 pub(crate) const MEMBERS: &str = "members";
+pub(crate) const PROOFS: &str = "proofs-required";
 pub(crate) const HISTORY: &str = "history";
 pub(crate) const INSTALL: &str = "install";
 pub(crate) const LOCK: &str = "lock";

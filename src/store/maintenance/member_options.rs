@@ -44,6 +44,8 @@ impl MemberOptions for BrokerConfig {
         let mut options =
             ReplicaOptions::new(&self.broker_cluster_name, &self.dleger_group, own, listen);
         options.peers = peers.map(|peer| (peer.raft_id(), peer.address())).collect();
+        options.credentials.clone_from(&self.inner_client_authentication_credentials);
+        options.has_accounts = self.authentication_enabled;
         options.flush_mode = match self.flush_disk_type {
             FlushDiskType::SyncFlush => FlushMode::Sync,
             FlushDiskType::AsyncFlush => FlushMode::Async,

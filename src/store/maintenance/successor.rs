@@ -17,6 +17,7 @@ use raftmq_replication::forced::{self, RunningPeer};
 use raftmq_replication::history::random_id;
 use raftmq_replication::{Listen, MemberName, ReplicaOptions};
 use raftmq_state_machine::state::audit::AuditRecord;
+use raftmq_state_machine::state::level::MEMBER_PROOFS;
 use raftmq_state_machine::state::{
     Command, CommandBatch, Kind, LEVEL_FLOOR, MarkRestored, SetSettings, State, StoredSetting,
     StoredSettings, payload,
@@ -209,7 +210,8 @@ impl Successor {
     ) -> Result<History, RestoreError> {
         let (history, address) = (self.history(random_id()), self.config.own_peer().address());
         let payload = self.first_payload(&history, keys, log.last_index().0 + 1)?;
-        let options = self.config.replica_options(Listen::Address(address.clone()));
+        let mut options = self.config.replica_options(Listen::Address(address.clone()));
+        options.requires_proofs = self.cut.state.level() >= MEMBER_PROOFS;
         let mut addresses = self.joining.clone();
         addresses.insert(options.member, address);
         forced::begin(log, &options, &history, addresses, payload).await?;

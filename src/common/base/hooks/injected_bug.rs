@@ -242,6 +242,8 @@ bugs! {
     AddsWithoutStarts = "adds-without-starts",
     /// Ordered keys move to other queues before their backlog is consumed.
     MovesKeysUndrained = "moves-keys-undrained",
+    /// A member with accounts admits peers that do not prove the servers' secret.
+    AdmitsStrangers = "admits-strangers",
 }
 
 thread_local! {

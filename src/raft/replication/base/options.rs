@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raftmq_net::tls::Members;
+use raftmq_net::trusted_networks::TrustedNetworks;
+use raftmq_protocol::credentials::ServerCredentials;
 use tokio::net::TcpListener;
 
 use super::exit::FatalHandler;
@@ -104,6 +106,14 @@ pub struct ReplicaOptions {
     pub peer_queue_bytes_max: usize,
     /// TLS for peer connections. `None` means plaintext.
     pub tls: Option<Members>,
+    /// The servers' secrets, which this member proves to every peer that asks.
+    pub credentials: Option<ServerCredentials>,
+    /// Whether this member demands those proofs, unless its group may have members that cannot give them.
+    pub has_accounts: bool,
+    /// Whether the member's state shows that every member can give proofs. The log remembers that.
+    pub requires_proofs: bool,
+    /// The addresses from which peers may connect without a proof or a certificate. `None` checks no address.
+    pub trusted_networks: Option<Arc<TrustedNetworks>>,
     /// Rate limit of the background log scrub. `None` disables scrubbing.
     pub scrub: Option<ScrubPace>,
     /// Called on a fatal error.
@@ -169,6 +179,10 @@ impl ReplicaOptions {
             peer_queue_messages_max: 4096,
             peer_queue_bytes_max: 64 << 20,
             tls: None,
+            credentials: None,
+            has_accounts: false,
+            requires_proofs: false,
+            trusted_networks: None,
             scrub: None,
             on_fatal: Arc::new(super::exit::exit),
         }

@@ -31,7 +31,7 @@ pub enum PeerState {
 }
 
 /// A peer as this member sees it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PeerStatus {
     /// The peer's raft id.
     pub id: u64,
@@ -47,6 +47,13 @@ pub struct PeerStatus {
     pub client_addr: Option<String>,
     /// The highest feature level that the peer supports, from the last handshake. Zero before the first handshake.
     pub level: u32,
+    /// Whether the peer proved, in the last handshake, the secret with which this member signs. `None` if this member
+    /// has no secret, or the peer did not answer or runs release 0.1.2.
+    pub has_proved_secret: Option<bool>,
+    /// Whether the peer showed a member certificate in the last handshake.
+    pub has_certificate: bool,
+    /// Whether the peer has accounts, according to the last handshake.
+    pub has_accounts: bool,
 }
 
 /// A member's published status. Changes of role, term, leader, `serving` and connectivity are published immediately;
@@ -103,9 +110,7 @@ mod tests {
             matched: LogIndex(matched),
             state,
             connected,
-            may_lead: true,
-            client_addr: None,
-            level: 0,
+            ..PeerStatus::default()
         };
         assert!(status.reaches(&peer(true, PeerState::Replicate, 3)));
         assert!(status.reaches(&peer(true, PeerState::Probe, 10)));

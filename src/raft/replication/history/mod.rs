@@ -299,6 +299,18 @@ impl Lineage {
         if fits { Ok(()) } else { Err("the disk has no room for the group's history".to_owned()) }
     }
 
+    /// Returns whether a peer's report names this member's committed history, as its own or as a replaced one.
+    pub(super) fn is_named_in(&self, report: &HistoryReport) -> bool {
+        let inner = self.inner.lock();
+        let both = inner.own.history(HistoryState::Committed).zip(History::decode(&report.history));
+        both.is_some_and(|(own, theirs)| theirs.id == own.id || theirs.replaced().contains(&own.id))
+    }
+
+    /// Returns whether the log has, or had, an entry with a payload.
+    pub(super) fn has_entries(&self) -> bool {
+        self.status.borrow().has_entries
+    }
+
     /// Returns whether an accepted peer's report is still compatible after this member's history has changed.
     pub(super) fn is_still_compatible(&self, peer: u64, report: &HistoryReport) -> bool {
         let inner = self.inner.lock();

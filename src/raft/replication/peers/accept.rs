@@ -21,19 +21,21 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::admission::Evidence;
 use super::identity::Identity;
-use super::limits::{HANDSHAKE_BYTES_MAX, SILENCE_MAX, WRITE_TIMEOUT};
+use super::limits::{HANDSHAKE_BYTES_MAX, HANDSHAKE_TIMEOUT, SILENCE_MAX};
 use super::peer::{Inbound, Peer, PeerBounds, PeerEvent};
 use super::pending_handshakes::{PendingHandshake, PendingHandshakes};
+use super::proof::{self, send};
 use super::snapshot;
 use super::source::{self, EntrySource};
 use super::tasks::Tasks;
 use super::versions::{check_level, too_old};
-use crate::wire::frame::{FrameReader, write_all};
-use crate::wire::{self, Envelope, FrameBuffer, Hello, MAGIC, PROTOCOL_VERSION, Purpose, Welcome};
+use crate::wire::frame::FrameReader;
+use crate::wire::{
+    self, Envelope, Hello, HistoryReport, MAGIC, PROTOCOL_VERSION, Purpose, Welcome,
+};
 
-/// How long a new connection may take to send its handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer heard from this recently is alive. Another process with the same id is then refused.
 const ALIVE: Duration = Duration::from_millis(1500);
 /// Pause after the operating system refuses to accept, usually because no file descriptor is free.
@@ -80,8 +82,14 @@ impl Acceptor {
             () = pending.evicted() => return,
         };
         // No handshake arrived: a port scan, or a peer that disconnected.
-        let Some((mut reader, hello)) = introduced else { return };
+        let Some((mut reader, hello, evidence)) = introduced else { return };
         drop(pending);
+        if let Some(hello) = hello.as_ref().filter(|hello| is_readable(hello))
+            && let Err(reason) = self.check_evidence(hello, evidence, from)
+        {
+            let _ = send(&mut reader, &self.turn_away(hello, reason)).await;
+            return;
+        }
         let of_group = self.check_group(hello.as_ref());
         let admitted = of_group.clone().and_then(|hello| self.check_hello(hello));
         let refusal = admitted.as_ref().err().cloned();
@@ -99,41 +107,91 @@ impl Acceptor {
             welcome.history = Some(self.identity.roster.lineage.report_to(hello.member));
             welcome.leads = self.identity.roster.leads();
         }
-        if answer(&mut reader, &welcome).await.is_err() {
+        if send(&mut reader, &welcome).await.is_err() {
             return;
         }
         let (Ok(peer), Some(hello)) = (admitted, hello) else { return };
+        let admission = &self.identity.admission;
+        if let Some(report) = &hello.history {
+            admission.follow(hello.proof_rule(), report, evidence);
+        }
         peer.learn_client_addr(&hello.client_addr);
         if let Some(keys) = &self.identity.former_keys {
             keys.hear(&hello.former_keys);
         }
         if hello.purpose == Purpose::Repair as i32 {
-            if let Err(error) = source::serve(&*self.source, &mut reader).await {
+            let serving = source::serve(&*self.source, &mut reader);
+            if let Err(error) = admission.while_admitted(evidence, serving).await.flatten() {
                 tracing::debug!(peer = %MemberName(peer.id), reason = %error, "a repair's connection ended");
             }
             return;
         }
         let Some((events, bounds)) = &self.member else { return };
         if hello.purpose == Purpose::Snapshot as i32 {
-            if snapshot::receive(&mut reader, &peer, self.source.snapshots(), events).await {
-                let _ = answer(&mut reader, &welcome).await;
+            let receiving = snapshot::receive(&mut reader, &peer, self.source.snapshots(), events);
+            if admission.while_admitted(evidence, receiving).await.unwrap_or(false) {
+                let _ = send(&mut reader, &welcome).await;
             }
         } else {
             reader.set_frame_bytes_max(bounds.frame_bytes_max);
             peer.heard.lock().note(hello.instance, Claim::default());
-            self.listen(events, &mut reader, &peer, &hello, from).await;
+            self.listen(events, &mut reader, &peer, &hello, from, evidence).await;
         }
     }
 
-    /// Reads the first frame. The inner `Option` is `None` if that frame is not a valid handshake.
-    async fn read_hello(&self, stream: TcpStream) -> Option<(FrameReader<Stream>, Option<Hello>)> {
+    /// Reads the handshake, after the proofs if both members have a secret. The inner `Option` is `None` if the frame
+    /// is not a valid handshake.
+    async fn read_hello(
+        &self,
+        stream: TcpStream,
+    ) -> Option<(FrameReader<Stream>, Option<Hello>, Evidence)> {
         let stream = match &self.identity.tls {
             Some(tls) => timeout(HANDSHAKE_TIMEOUT, tls.open(stream)).await.ok()?.ok()?,
             None => stream.into(),
         };
+        let (mut evidence, secrets) = (Evidence::of(&stream), &self.identity.admission.secrets);
         let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
-        let frame = reader.next_within(HANDSHAKE_TIMEOUT).await.ok()??;
-        Some((reader, Hello::decode(frame).ok()))
+        let first = match Hello::decode(reader.next_within(HANDSHAKE_TIMEOUT).await.ok()??) {
+            Ok(it) if is_readable(&it) && !it.nonce.is_empty() && !secrets.is_empty() => it,
+            without_proofs => return Some((reader, without_proofs.ok(), evidence)),
+        };
+        let is_addressee = self.check_group(Some(&first)).is_ok();
+        evidence.proved =
+            proof::as_listener(&mut reader, secrets, &first, is_addressee).await.ok()?;
+        let second = Hello::decode(reader.next_within(HANDSHAKE_TIMEOUT).await.ok()??).ok();
+        let is_proved = |it: &Hello| {
+            (&it.cluster, &it.group, it.member, it.to)
+                == (&first.cluster, &first.group, first.member, first.to)
+        };
+        Some((reader, second.filter(is_proved), evidence))
+    }
+
+    /// Refuses a stranger before anything in its handshake takes effect, and logs that.
+    fn check_evidence(
+        &self,
+        hello: &Hello,
+        evidence: Evidence,
+        from: SocketAddr,
+    ) -> Result<(), String> {
+        let Identity { admission, group, .. } = &*self.identity;
+        if !admission.admits(evidence) {
+            let reason = evidence.fault();
+            // The address is no part of the key, because strangers can have many.
+            if self.last_refusal.lock().is_due(reason.to_owned()) {
+                let peer = MemberName(hello.member);
+                tracing::warn!(%group, %from, %peer, reason, "refused a peer's connection");
+            }
+            return Err(reason.to_owned());
+        }
+        self.identity.check_address(hello, evidence, from.ip())
+    }
+
+    /// Returns the answer to a stranger. A recovery that probes must still find out that this member has a log.
+    fn turn_away(&self, hello: &Hello, reason: String) -> Welcome {
+        let has_entries = self.identity.roster.lineage.has_entries();
+        let history = (hello.is_probe() && self.check_group(Some(hello)).is_ok())
+            .then(|| HistoryReport { has_entries, ..HistoryReport::default() });
+        Welcome { history, ..self.identity.bare_welcome(Some(reason)) }
     }
 
     /// Refuses a handshake that is not meant for this member of this group.
@@ -221,6 +279,7 @@ impl Acceptor {
         peer: &Arc<Peer>,
         hello: &Hello,
         from: SocketAddr,
+        evidence: Evidence,
     ) {
         let instance = hello.instance;
         // Behind NAT or a relay, the peer's own address may be that of another host here.
@@ -230,7 +289,9 @@ impl Acceptor {
         *peer.inbound.lock() =
             Some(Inbound { sequence, instance, listen_addr, heard: Instant::now() });
         let _mute = InboundGuard { peer, sequence };
-        let reason = match self.pump(events, reader, peer, sequence, hello).await {
+        let pumping = self.pump(events, reader, peer, sequence, hello);
+        let reason = match self.identity.admission.while_admitted(evidence, pumping).await.flatten()
+        {
             Ok(()) => "closed".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -289,10 +350,8 @@ impl Acceptor {
     }
 }
 
-async fn answer(reader: &mut FrameReader<Stream>, welcome: &Welcome) -> io::Result<()> {
-    let mut frames = FrameBuffer::default();
-    frames.put_plain(welcome);
-    write_all(reader.get_mut(), &mut frames, WRITE_TIMEOUT).await
+fn is_readable(hello: &Hello) -> bool {
+    hello.magic == MAGIC && hello.version == PROTOCOL_VERSION
 }
 
 impl Peer {

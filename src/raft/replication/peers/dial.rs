@@ -19,18 +19,21 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::admission::Evidence;
 use super::clock_sample::ClockSample;
 use super::identity::Identity;
 use super::limits::{HANDSHAKE_BYTES_MAX, SILENCE_MAX, WRITE_TIMEOUT};
-use super::peer::{Peer, PeerEvent};
+use super::peer::{Peer, PeerEvent, Shown};
+use super::proof::{self, Proved};
 use super::versions::{check_level, too_old};
 use crate::base::alarm::Alarm;
 use crate::wire::frame::{FrameReader, write_all};
 use crate::wire::{
-    self, Envelope, FrameBuffer, Hello, HistoryReport, MAGIC, PROTOCOL_VERSION, Purpose, Welcome,
+    self, Envelope, FrameBuffer, Hello, HistoryReport, MAGIC, PROTOCOL_VERSION, ProofRule, Purpose,
+    Welcome,
 };
 
-/// How long a connection attempt with its handshake may take.
+/// How long a connection attempt may take until its first answer, and again until the answer that follows the proofs.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// An idle connection sends a keepalive at this interval.
 const KEEPALIVE: Duration = Duration::from_millis(500);
@@ -61,6 +64,12 @@ pub(crate) enum DialError {
     OtherMember(u64),
     #[error("{0}")]
     History(String),
+    #[error("{0}")]
+    Stranger(&'static str),
+    #[error(
+        "this empty member has found a group that may still have members of release 0.1.2, and joins it"
+    )]
+    NoProofsNeeded,
 }
 
 /// Keeps the connection to one peer open until the task is aborted.
@@ -78,7 +87,7 @@ pub(super) async fn run(
         let switch_count = identity.roster.lineage.switch_count();
         let has_new_history = || identity.roster.lineage.switch_count() != switch_count;
         match connect(&identity, &peer, Purpose::Messages).await {
-            Ok(stream) => {
+            Ok((stream, evidence)) => {
                 tracing::info!(
                     group = %identity.group, peer = %MemberName(peer.id), level = peer.level(),
                     "connected to peer"
@@ -96,9 +105,10 @@ pub(super) async fn run(
                 #[cfg(madsim)]
                 let speaking =
                     crate::simulated::peer_faults::until_stalled(peer.id, SILENCE_MAX, speaking);
+                let speaking = identity.admission.while_admitted(evidence, speaking);
                 let broken = tokio::select! {
                     biased;
-                    broken = speaking => broken,
+                    broken = speaking => broken.unwrap_or_else(|refusal| refusal),
                     broken = silent(&peer) => broken,
                 };
                 pause_from = Instant::now();
@@ -129,22 +139,30 @@ pub(super) async fn run(
     }
 }
 
-/// Opens a connection and completes the handshake.
+/// Opens a connection and completes the handshake. The connection may be used while its evidence admits the peer.
 pub(crate) async fn connect(
     identity: &Identity,
     peer: &Peer,
     purpose: Purpose,
-) -> Result<Stream, DialError> {
-    let address = peer.address();
-    let greeted = greet(identity, &address, || identity.hello(peer.id, purpose)).await;
+) -> Result<(Stream, Evidence), DialError> {
+    let (address, admission) = (peer.address(), &identity.admission);
+    let greeted = greet(identity, &address, peer.id, || identity.hello(peer.id, purpose)).await;
+    if purpose == Purpose::Messages {
+        *peer.shown.lock() = greeted.as_ref().map(|it| it.shown(identity)).unwrap_or_default();
+    }
     let is_answered = greeted.is_ok();
     let mut is_there = false;
-    let connected = greeted.and_then(|Handshake { stream, welcome, asked, answered }| {
+    let connected = greeted.and_then(|handshake| {
+        let Handshake { stream, welcome, evidence, was_admitted, asked, answered } = handshake;
+        if !was_admitted || !admission.admits(evidence) {
+            return Err(refuse_stranger(identity, welcome, evidence));
+        }
         let lineage = &identity.roster.lineage;
         // Only the expected member of this group includes its history and membership in the response. Both count even
         // if one side refuses the other.
         if let Some(report) = &welcome.history {
             lineage.meet(peer.id, report).map_err(DialError::History)?;
+            admission.follow(welcome.proof_rule(), report, evidence);
             if !welcome.members.is_empty() {
                 is_there = true;
                 identity.roster.hear_text(&welcome.members);
@@ -163,7 +181,7 @@ pub(crate) async fn connect(
         if purpose == Purpose::Messages {
             peer.level.store(welcome.level, Ordering::Relaxed);
         }
-        Ok(stream)
+        Ok((stream, evidence))
     });
     peer.refuses.store(is_answered && connected.is_err(), Ordering::Relaxed);
     if connected.is_err() && !is_there {
@@ -172,21 +190,58 @@ pub(crate) async fn connect(
     connected
 }
 
+/// Returns why a peer that has proved nothing got only a probe.
+fn refuse_stranger(identity: &Identity, welcome: Welcome, evidence: Evidence) -> DialError {
+    if let Some(report) = &welcome.history {
+        identity.admission.follow(welcome.proof_rule(), report, evidence);
+    }
+    match welcome.refusal {
+        _ if identity.admission.admits(evidence) => DialError::NoProofsNeeded,
+        // A member of another group proves nothing either, and its refusal says more.
+        Some(refusal) if welcome.history.is_none() => DialError::Refused(refusal),
+        _ => DialError::Stranger(evidence.fault()),
+    }
+}
+
 /// A connection with a handshake response that is not validated yet.
 struct Handshake {
     stream: Stream,
     welcome: Welcome,
+    evidence: Evidence,
+    /// Otherwise the response is to a probe.
+    was_admitted: bool,
     asked: Instant,
     answered: Instant,
 }
 
-/// Sends the handshake and reads the answer.
+impl Handshake {
+    fn shown(&self, identity: &Identity) -> Shown {
+        let Handshake { welcome, evidence, .. } = self;
+        let is_asked =
+            !identity.admission.secrets.is_empty() && welcome.proof_rule() != ProofRule::Unknown;
+        Shown {
+            has_proved_secret: is_asked.then_some(evidence.proved == Proved::OwnSecret),
+            has_certificate: evidence.has_certificate,
+            has_accounts: welcome.has_accounts,
+            instance_digest: Some(welcome.instance_digest),
+        }
+    }
+}
+
+/// Exchanges proofs if both members have a secret, sends the handshake and reads the answer. A peer gets a probe in
+/// place of `hello` for as long as it is not admitted.
 async fn greet(
     identity: &Identity,
     address: &str,
-    hello: impl FnOnce() -> Hello,
+    to: u64,
+    hello: impl Fn() -> Hello,
 ) -> Result<Handshake, DialError> {
-    let attempt = async {
+    let secrets = &identity.admission.secrets;
+    let introduce = |evidence| match identity.admission.admits(evidence) {
+        true => (hello(), true),
+        false => (identity.probe(to), false),
+    };
+    let opening = async {
         let stream = match &identity.tls {
             Some(tls) => tls.connect(address).await?,
             None => {
@@ -195,23 +250,53 @@ async fn greet(
                 stream.into()
             }
         };
-        let mut frames = FrameBuffer::default();
-        frames.pad_next(keepalive::full_packet_bytes(tls::socket(&stream)));
-        frames.put_plain(&hello());
-        let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
-        #[cfg(madsim)]
-        if crate::simulated::peer_faults::is_too_large(address, frames.bytes()) {
-            std::future::pending::<()>().await;
+        let evidence = Evidence::of(&stream);
+        let (mut first, was_admitted) = introduce(evidence);
+        if !secrets.is_empty() {
+            first.nonce = proof::nonce()?;
         }
-        let asked = Instant::now();
-        write_all(reader.get_mut(), &mut frames, CONNECT_TIMEOUT).await?;
-        let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
-        let answered = Instant::now();
-        let welcome = Welcome::decode(answer).ok().filter(|welcome| welcome.magic == MAGIC);
-        let welcome = welcome.ok_or(DialError::NotAMember)?;
-        Ok(Handshake { stream: reader.into_inner(), welcome, asked, answered })
+        let answered = exchange(stream, address, &first, evidence, was_admitted).await?;
+        Ok((first, answered))
     };
-    timeout(CONNECT_TIMEOUT, attempt).await.unwrap_or(Err(DialError::NoAnswer))
+    let (first, answered) =
+        timeout(CONNECT_TIMEOUT, opening).await.unwrap_or(Err(DialError::NoAnswer))?;
+    if answered.welcome.nonce.is_empty() || secrets.is_empty() {
+        return Ok(answered);
+    }
+    let proving = async {
+        let Handshake { stream, welcome, mut evidence, .. } = answered;
+        let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
+        evidence.proved = proof::as_dialler(&mut reader, secrets, &first, &welcome.nonce).await?;
+        let (second, was_admitted) = introduce(evidence);
+        exchange(reader.into_inner(), address, &second, evidence, was_admitted).await
+    };
+    timeout(CONNECT_TIMEOUT, proving).await.unwrap_or(Err(DialError::NoAnswer))
+}
+
+/// Sends one handshake and reads its answer.
+#[cfg_attr(not(madsim), expect(unused_variables, reason = "a simulation needs the address"))]
+async fn exchange(
+    stream: Stream,
+    address: &str,
+    hello: &Hello,
+    evidence: Evidence,
+    was_admitted: bool,
+) -> Result<Handshake, DialError> {
+    let mut frames = FrameBuffer::default();
+    frames.pad_next(keepalive::full_packet_bytes(tls::socket(&stream)));
+    frames.put_plain(hello);
+    let mut reader = FrameReader::new(stream, HANDSHAKE_BYTES_MAX);
+    #[cfg(madsim)]
+    if crate::simulated::peer_faults::is_too_large(address, frames.bytes()) {
+        std::future::pending::<()>().await;
+    }
+    let asked = Instant::now();
+    write_all(reader.get_mut(), &mut frames, CONNECT_TIMEOUT).await?;
+    let answer = reader.next().await?.ok_or(DialError::NoAnswer)?;
+    let answered = Instant::now();
+    let welcome = Welcome::decode(answer).ok().filter(|welcome| welcome.magic == MAGIC);
+    let welcome = welcome.ok_or(DialError::NotAMember)?;
+    Ok(Handshake { stream: reader.into_inner(), welcome, evidence, was_admitted, asked, answered })
 }
 
 /// Returns the address and the history report of a peer that runs and has entries.
@@ -219,20 +304,21 @@ pub(crate) async fn find_running(
     identity: &Identity,
     peer: &Peer,
 ) -> Option<(String, HistoryReport)> {
-    // The question names no history and no membership, so that it cannot fence or change the peer.
-    let hello = || Hello {
-        history: Some(HistoryReport::default()),
-        members: String::new(),
-        ..identity.hello(peer.id, Purpose::Repair)
-    };
     let addresses = peer.addresses.lock().clone();
     for address in addresses {
-        let Ok(Handshake { welcome, .. }) = greet(identity, &address, hello).await else {
+        let Ok(Handshake { welcome, evidence, .. }) =
+            greet(identity, &address, peer.id, || identity.probe(peer.id)).await
+        else {
             continue;
         };
         // A program that is too old to report its history is running all the same, and may have entries.
         if welcome.history.as_ref().map_or(welcome.refusal.is_none(), |report| report.has_entries) {
-            return Some((address, welcome.history.unwrap_or_default()));
+            let (rule, report) = (welcome.proof_rule(), welcome.history.unwrap_or_default());
+            identity.admission.follow(rule, &report, evidence);
+            // A peer without a proof may be a member whose secret differs, so it still prevents a recovery. Its word
+            // that it is fenced or a standby would allow one.
+            let is_believed = identity.admission.admits(evidence);
+            return Some((address, if is_believed { report } else { HistoryReport::default() }));
         }
     }
     None

@@ -6,9 +6,10 @@
 //! order.
 //!
 //! Invariant: the Raft task receives messages only from members of the same cluster, group and history that completed
-//! the handshake. At most one process at a time is accepted for each member id.
+//! the handshake and that [`admission`] admits. At most one process at a time is accepted for each member id.
 
 mod accept;
+pub(crate) mod admission;
 mod clock_sample;
 mod clocks;
 pub(crate) mod dial;
@@ -18,6 +19,7 @@ pub(crate) mod identity;
 mod limits;
 pub(crate) mod peer;
 mod pending_handshakes;
+mod proof;
 mod roster;
 mod snapshot;
 pub(crate) mod source;

@@ -43,6 +43,15 @@ pub(super) struct Inbound {
     pub(super) heard: Instant,
 }
 
+/// What the process at a peer's address showed when this member last dialled it for messages.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Shown {
+    pub has_proved_secret: Option<bool>,
+    pub has_certificate: bool,
+    pub has_accounts: bool,
+    pub instance_digest: Option<u64>,
+}
+
 /// One peer. Shared by the Raft task and the peer's connection tasks.
 pub(crate) struct Peer {
     pub id: u64,
@@ -67,6 +76,7 @@ pub(crate) struct Peer {
     pub(super) connected: AtomicBool,
     /// The feature level that the peer announced last.
     pub(super) level: AtomicU32,
+    pub(super) shown: Mutex<Shown>,
     pub(super) snapshot_under_way: AtomicBool,
     client_addr: Mutex<Option<String>>,
     pub(super) inbound: Mutex<Option<Inbound>>,
@@ -99,6 +109,7 @@ impl Peer {
             queued_bytes: AtomicUsize::new(0),
             connected: AtomicBool::new(false),
             level: AtomicU32::new(0),
+            shown: Mutex::default(),
             snapshot_under_way: AtomicBool::new(false),
             client_addr: Mutex::new(None),
             inbound: Mutex::new(None),
@@ -185,6 +196,10 @@ impl Peer {
     /// is valid while the peer is connected, because an upgrade needs a new process.
     pub fn level(&self) -> u32 {
         self.level.load(Ordering::Relaxed)
+    }
+
+    pub fn shown(&self) -> Shown {
+        *self.shown.lock()
     }
 
     /// Where clients reach the peer, once the peer has announced it.

@@ -61,11 +61,12 @@ async fn deliver(
     let opened = blocking::run(move || snapshots.open(start)).await.map_err(io::Error::other)?;
     let snapshot = opened.filter(|snapshot| snapshot.boundary().index.0 == index);
     let snapshot = snapshot.ok_or_else(|| io::Error::other("the log's start has moved"))?;
-    let mut stream = connect(identity, peer, Purpose::Snapshot).await?;
+    let (mut stream, evidence) = connect(identity, peer, Purpose::Snapshot).await?;
     let mut frames = FrameBuffer::default();
     frames.put_message(message);
     write_all(&mut stream, &mut frames, WRITE_TIMEOUT).await?;
-    pieces::send(&mut stream, &snapshot, || identity.roster.leads()).await?;
+    let sending = pieces::send(&mut stream, &snapshot, || identity.roster.leads());
+    identity.admission.while_admitted(evidence, sending).await??;
     match FrameReader::new(stream, HANDSHAKE_BYTES_MAX).next_within(PAUSE_MAX).await? {
         Some(_) => Ok(snapshot.bytes()),
         None => Err(io::Error::from(io::ErrorKind::ConnectionReset).into()),

@@ -99,6 +99,8 @@ pub(super) struct Members<D: Disk> {
     pub(super) file: MembersFile<D>,
     /// Earliest time to retry writing the membership file after a disk-full error.
     pub(super) store_at: Option<Instant>,
+    /// When to try again to record that proofs are required, after the disk was full.
+    pub(super) store_rule_at: Option<Instant>,
     pub(super) asked: Option<(Reconfiguration, ChangeReply)>,
     /// Term and version of the last membership that this member proposed.
     pub(super) proposed: (u64, u64),
@@ -113,6 +115,7 @@ impl<D: Disk> Members<D> {
             current,
             file,
             store_at: None,
+            store_rule_at: None,
             asked: None,
             proposed: (0, 0),
             poll_at: now,

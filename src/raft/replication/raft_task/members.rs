@@ -82,6 +82,21 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         Ok(())
     }
 
+    /// Makes it durable that proofs are required. Called before a new group's first entries are written.
+    pub(super) fn keep_proof_rule(&mut self) -> Result<(), MemberError> {
+        if self.members.store_rule_at.is_some_and(|at| Instant::now() < at) {
+            return Ok(());
+        }
+        let admission = &self.peers.identity().admission;
+        match admission.store(&self.members.file, || self.lineage.has_entries()) {
+            Err(LogError::NoSpace { .. }) => {
+                self.members.store_rule_at = Some(Instant::now() + POLL_PERIOD);
+                Ok(())
+            }
+            stored => Ok(stored?),
+        }
+    }
+
     pub(super) fn log_members(&self) {
         let (group, current) = (&self.options.group, &self.members.current);
         let (member, voters) = (MemberName(self.options.member), MemberName::list(&current.voters));

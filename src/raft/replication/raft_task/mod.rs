@@ -279,6 +279,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         self.ask_reads();
         self.change_members();
         self.keep_history().await?;
+        self.keep_proof_rule()?;
         self.ready().await?;
         let more = self.propose().await?;
         self.begin_fetches();

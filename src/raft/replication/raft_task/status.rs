@@ -70,6 +70,7 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
         let leads = raft.state == StateRole::Leader;
         let peer_status = |peer: &std::sync::Arc<crate::peers::peer::Peer>| {
             let progress = raft.prs().get(peer.id).filter(|_| leads);
+            let shown = peer.shown();
             PeerStatus {
                 id: peer.id,
                 matched: LogIndex(progress.map_or(0, |progress| progress.matched)),
@@ -78,6 +79,9 @@ impl<D: Disk, S: Sequencer> RaftTask<D, S> {
                 may_lead: self.may_lead(peer.id) && !self.has_slow_disk(peer.id),
                 client_addr: peer.client_addr(),
                 level: peer.level(),
+                has_proved_secret: shown.has_proved_secret,
+                has_certificate: shown.has_certificate,
+                has_accounts: shown.has_accounts,
             }
         };
         let status = ReplicaStatus {

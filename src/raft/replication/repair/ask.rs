@@ -3,6 +3,7 @@
 //! Invariant: a peer's response is accepted only if the local log validates it.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use raft_log::{
 };
 use raftmq_net::tls::Stream;
 
+use crate::peers::admission::{Admission, Evidence};
 use crate::peers::dial::{DialError, connect};
 use crate::peers::identity::Identity;
 use crate::peers::peer::Peer;
@@ -54,12 +56,15 @@ pub(super) enum RepairError {
 /// A connection for requests to one peer.
 pub(super) struct RepairClient {
     reader: FrameReader<Stream>,
+    admission: Arc<Admission>,
+    evidence: Evidence,
 }
 
 impl RepairClient {
     pub async fn connect(identity: &Identity, peer: &Peer) -> Result<RepairClient, RepairError> {
-        let stream = connect(identity, peer, Purpose::Repair).await?;
-        Ok(RepairClient { reader: FrameReader::new(stream, ANSWER_BYTES_MAX) })
+        let (stream, evidence) = connect(identity, peer, Purpose::Repair).await?;
+        let reader = FrameReader::new(stream, ANSWER_BYTES_MAX);
+        Ok(RepairClient { reader, admission: Arc::clone(&identity.admission), evidence })
     }
 
     async fn question(&mut self, request: FetchRequest) -> Result<FetchResponse, RepairError> {
@@ -67,7 +72,9 @@ impl RepairClient {
         frames.put_plain(&request);
         write_all(self.reader.get_mut(), &mut frames, IO_TIMEOUT).await?;
         let closed = || io::Error::from(io::ErrorKind::ConnectionReset);
-        let frame = self.reader.next_within(IO_TIMEOUT).await?.ok_or_else(closed)?;
+        let reading = self.reader.next_within(IO_TIMEOUT);
+        let frame =
+            self.admission.while_admitted(self.evidence, reading).await??.ok_or_else(closed)?;
         Ok(FetchResponse::decode(frame).map_err(WireError::from)?)
     }
 
@@ -94,7 +101,9 @@ impl RepairClient {
         }
         let (mut encoded, mut check) = (Vec::new(), SnapshotCheck::default());
         while !check.is_complete() {
-            let piece = pieces::next(&mut self.reader).await?.ok_or(RepairError::SnapshotLost)?;
+            let reading = pieces::next(&mut self.reader);
+            let piece = self.admission.while_admitted(self.evidence, reading).await??;
+            let piece = piece.ok_or(RepairError::SnapshotLost)?;
             check.add(&piece)?;
             encoded.extend_from_slice(&piece);
         }

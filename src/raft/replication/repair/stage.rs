@@ -21,6 +21,7 @@ use super::ask::{RepairError, fetch_snapshot, fill};
 use super::repairer::{Repairer, check_unapplied};
 use crate::base::options::{Listen, ReplicaOptions, StartError};
 use crate::base::status::ReplicaStatus;
+use crate::peers::admission::Admission;
 use crate::peers::dial::Backoff;
 use crate::peers::identity::{Identity, identity_of};
 use crate::peers::peer::PeerTable;
@@ -151,7 +152,8 @@ impl<D: Disk> StartupRepair<D> {
         history: HistoryFile<D>,
     ) -> Result<Self, LogError> {
         let roster = Roster::open(options, members.read()?.unwrap_or_default(), history, true)?;
-        Ok(StartupRepair { identity: Arc::new(identity_of(options, roster)), members })
+        let identity = identity_of(options, roster, Admission::open(options, &members, true)?);
+        Ok(StartupRepair { identity: Arc::new(identity), members })
     }
 
     /// Awaits a repair while serving the peers' repair requests from `source` and tracking membership changes.

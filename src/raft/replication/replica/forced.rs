@@ -15,6 +15,7 @@ use raft_log::{
 
 use super::start::{has_entries, membership_of};
 use crate::base::options::{ReplicaOptions, StartError};
+use crate::peers::admission::Admission;
 use crate::peers::identity::identity_of;
 use crate::peers::{Roster, dial};
 
@@ -44,6 +45,10 @@ pub async fn begin<D: Disk>(
 ) -> Result<(), StartError> {
     debug_assert!(log.last_index() > LogIndex(0), "an empty log has nothing to recover");
     let version = membership_of(log, options)?.version + LEAP;
+    // The member has peers before it has rebuilt the state that would show this.
+    if options.requires_proofs {
+        log.members_file().require_proofs()?;
+    }
     log.history_file().store(&HistoryRecord::new(HistoryState::Committed, history.clone()))?;
     let hard_state = log.initial_state()?.hard_state;
     let (index, term) = (log.last_index().0 + 1, hard_state.term.max(log.last_term().0) + LEAP);
@@ -72,16 +77,21 @@ pub async fn running_peers<D: Disk>(
 ) -> Result<Vec<RunningPeer>, StartError> {
     let membership = membership_of(log, options)?;
     let roster = Roster::open(options, membership, log.history_file(), has_entries(log))?;
-    Ok(running_in(roster, options).await)
+    let admission = Admission::open(options, &log.members_file(), has_entries(log))?;
+    Ok(running_in(roster, admission, options).await)
 }
 
 /// Returns the configured peers that run and have entries, for a member that has no log yet.
 pub async fn running_configured_peers(options: &ReplicaOptions) -> Vec<RunningPeer> {
-    running_in(Roster::without_log(options), options).await
+    running_in(Roster::without_log(options), Admission::without_log(options), options).await
 }
 
-async fn running_in(roster: Arc<Roster>, options: &ReplicaOptions) -> Vec<RunningPeer> {
-    let (table, identity) = (roster.table(), &identity_of(options, roster));
+async fn running_in(
+    roster: Arc<Roster>,
+    admission: Admission,
+    options: &ReplicaOptions,
+) -> Vec<RunningPeer> {
+    let (table, identity) = (roster.table(), &identity_of(options, roster, admission));
     let asked = Vec::from_iter(table.values().map(|peer| async move {
         let (address, report) = dial::find_running(identity, peer).await?;
         let history = History::decode(&report.history)

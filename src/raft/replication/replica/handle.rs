@@ -115,6 +115,12 @@ impl<P> ReplicaHandle<P> {
         self.inner.status.clone()
     }
 
+    /// Notes that every member can prove the servers' secret. With accounts, this member then admits no other peer, and
+    /// ends the connections of those that have proved nothing.
+    pub fn require_proofs(&self) {
+        self.inner.identity.admission.require_proofs();
+    }
+
     /// Counters and histograms of the member's work.
     pub fn metrics(&self) -> &ReplicaMetrics {
         &self.inner.metrics

@@ -19,6 +19,7 @@ use crate::base::status::ReplicaStatus;
 use crate::history::Bootstrap;
 use crate::machine::{Machine, Sequencer};
 use crate::membership::conf_change;
+use crate::peers::admission::Admission;
 use crate::peers::group_clock::GroupClock;
 use crate::peers::identity::{Identity, identity_of};
 use crate::peers::peer::PeerBounds;
@@ -80,6 +81,7 @@ impl Replica {
         refuse_without_members_file(&options, &membership, &heard)?;
         let roster =
             Roster::open(&options, membership.clone(), log.history_file(), has_entries(&log))?;
+        let admission = Admission::open(&options, &log.members_file(), has_entries(&log))?;
         roster.lineage.set_bootstrap(bootstrap);
         roster.lineage.note_end(
             &membership,
@@ -106,7 +108,7 @@ impl Replica {
                 level: machine.level(),
                 former_keys: machine.former_keys(),
                 listen_addr: listener.local_addr().ok(),
-                ..identity_of(&options, Arc::clone(&roster))
+                ..identity_of(&options, Arc::clone(&roster), admission)
             },
             listener,
             peer_bounds(&options),

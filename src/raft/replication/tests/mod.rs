@@ -1,6 +1,7 @@
 //! Groups of one and three members over real sockets and files.
 #![allow(clippy::unwrap_used)]
 
+mod admission;
 mod app;
 mod bursts;
 mod cluster;

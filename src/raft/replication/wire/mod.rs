@@ -38,6 +38,27 @@ pub(super) enum Purpose {
     Repair = 2,
 }
 
+/// Whether the members of a group must prove the servers' secret to those that have accounts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(super) enum ProofRule {
+    /// The sender runs release 0.1.2.
+    Unknown = 0,
+    /// The sender has accounts and an empty log. It demands proofs until it finds a group that needs none.
+    Undecided = 1,
+    /// The group may have members that can prove nothing.
+    Optional = 2,
+    /// The group began with accounts, or has a feature level that release 0.1.2 does not know.
+    Required = 3,
+}
+
+/// Proofs of the servers' secret: see `peers::proof`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Proofs {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub proofs: Vec<Vec<u8>>,
+}
+
 /// The first frame of a connection, from the member that opened it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Hello {
@@ -79,6 +100,11 @@ pub(super) struct Hello {
     /// The IP address and port of the sender's Raft listener. Empty while its log is being repaired.
     #[prost(string, tag = "16")]
     pub listen_addr: String,
+    /// Offers to prove the servers' secret. Empty if the sender has none.
+    #[prost(bytes = "vec", tag = "17")]
+    pub nonce: Vec<u8>,
+    #[prost(enumeration = "ProofRule", tag = "18")]
+    pub proof_rule: i32,
 }
 
 /// The sender's history id and fencing state, as sent in a handshake.
@@ -144,6 +170,16 @@ pub(super) struct Welcome {
     /// Always true. Without it, a leader of release 0.1.2 sends a snapshot in one frame.
     #[prost(bool, tag = "15")]
     pub takes_snapshot_pieces: bool,
+    /// Accepts the offer to prove the servers' secret. The real answer follows the proofs and a second [`Hello`].
+    #[prost(bytes = "vec", tag = "16")]
+    pub nonce: Vec<u8>,
+    #[prost(enumeration = "ProofRule", tag = "17")]
+    pub proof_rule: i32,
+    #[prost(bool, tag = "18")]
+    pub has_accounts: bool,
+    /// Lets the receiver recognize the responder's [`Hello::instance`]. Also sent with every rejection.
+    #[prost(fixed64, tag = "19")]
+    pub instance_digest: u64,
 }
 
 /// The next bytes of a snapshot's file. One without data says that the sender cannot read the rest.
@@ -281,6 +317,15 @@ pub(super) struct StatusReport {
     /// An upper estimate of the sender's syncs.
     #[prost(uint64, optional, tag = "18")]
     pub sync_ms: Option<u64>,
+}
+
+impl Hello {
+    /// Returns whether the sender only asks, and names no history and no membership.
+    pub fn is_probe(&self) -> bool {
+        self.purpose() == Purpose::Repair
+            && self.members.is_empty()
+            && self.history == Some(HistoryReport::default())
+    }
 }
 
 impl Welcome {
