@@ -2,8 +2,11 @@
 //!
 //! The answer describes the member that sends it. The request is never forwarded.
 
+use base64::Engine as _;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
+use crate::credentials::Secret;
 use crate::fastjson::JsonBody;
 
 /// A member's view of its Raft group.
@@ -46,6 +49,36 @@ pub struct RaftStatus {
     pub known_feature_level: u32,
     /// The other members, as the answering one knows them. Only the leader knows their progress.
     pub peers: Vec<RaftPeer>,
+    /// Only for a request with the digests of secrets, and not from release 0.1.2.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_match: Option<SecretMatch>,
+}
+
+/// How a member's secrets compare with those of a new config file. The request has the digests, so that a member gives
+/// nothing away against which passwords could be tried.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SecretMatch {
+    pub has_accounts: bool,
+    pub has_secret: bool,
+    /// The member accepts the secret with which the file signs.
+    pub accepts_file: bool,
+    /// The file accepts the secret with which the member signs.
+    pub file_accepts: bool,
+}
+
+impl SecretMatch {
+    /// The fields of the request: the salt, and the digests of the file's two secrets.
+    pub const SALT: &'static str = "secretSalt";
+    pub const SIGNING: &'static str = "secretDigest";
+    pub const ACCEPTED: &'static str = "acceptedSecretDigest";
+
+    pub fn digest(salt: &str, secret: &Secret) -> String {
+        let digest = Sha256::new().chain_update(Sha256::digest(salt)).chain_update(secret.expose());
+        base64::engine::general_purpose::STANDARD.encode(digest.finalize())
+    }
 }
 
 /// Another member of the group.
@@ -65,6 +98,10 @@ pub struct RaftPeer {
     pub client_addr: Option<String>,
     /// The highest feature level that the peer's binary supports, from the last handshake.
     pub known_feature_level: u32,
+    /// Whether the peer proved, in the last handshake, the secret with which the responding member signs. `None` if
+    /// that member has no secret, if the peer does not answer, or if one of the two runs release 0.1.2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_proved_secret: Option<bool>,
 }
 
 impl JsonBody for RaftStatus {

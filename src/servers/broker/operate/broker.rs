@@ -3,10 +3,12 @@
 use raftmq_base::metrics::history::{Flow, SAMPLE_PERIOD_MS};
 use raftmq_base::open_files::OpenFiles;
 use raftmq_config::BrokerConfig;
+use raftmq_net::remoting::ExtFields;
 use raftmq_net::remoting::header::TransferLeaderHeader;
 use raftmq_net::tls;
 use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
-use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus};
+use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus, SecretMatch};
+use raftmq_protocol::credentials::{Secret, ServerCredentials};
 use raftmq_protocol::fastjson::JsonBody;
 use raftmq_protocol::group_address::ADDRESS;
 use raftmq_protocol::names;
@@ -18,6 +20,7 @@ use raftmq_replication::machine::Refusal;
 use raftmq_replication::{MemberName, ReplicaHandle, ReplicaStatus};
 use raftmq_state_machine::state::LEVEL;
 use raftmq_state_machine::{GroupView, Write};
+use subtle::ConstantTimeEq as _;
 
 use crate::clients::Clients;
 use crate::consume::Consuming;
@@ -76,7 +79,7 @@ fn facts(member: &Member) -> [(&'static str, String); 5] {
 }
 
 /// This member's view of its group.
-pub fn raft_status(leadership: &Leadership) -> Outcome {
+pub fn raft_status(leadership: &Leadership, asked: &ExtFields) -> Outcome {
     let status = leadership.member.status.borrow().clone();
     let peers = status.peers.iter().map(|peer| RaftPeer {
         member: peer.id,
@@ -85,6 +88,7 @@ pub fn raft_status(leadership: &Leadership) -> Outcome {
         connected: peer.connected,
         client_addr: peer.client_addr.clone(),
         known_feature_level: peer.level,
+        has_proved_secret: peer.has_proved_secret,
     });
     let members = leadership.member.members();
     let role = match status.member {
@@ -113,6 +117,7 @@ pub fn raft_status(leadership: &Leadership) -> Outcome {
         feature_level: leadership.member.view.level(),
         known_feature_level: LEVEL,
         peers: peers.collect(),
+        secret_match: compare_secrets(&leadership.member.config, asked),
     };
     let mut answer = success_with(body.encode());
     answer.ext_fields.insert("members", members.encode().as_str());
@@ -122,6 +127,25 @@ pub fn raft_status(leadership: &Leadership) -> Outcome {
     history::describe(&leadership.member.replica, &mut answer);
     leadership.member.group_address().inspect(|it| answer.ext_fields.insert(ADDRESS, *it));
     Ok(answer)
+}
+
+/// Compares this member's secrets with those of a new config file, if the request has their digests.
+fn compare_secrets(config: &BrokerConfig, asked: &ExtFields) -> Option<SecretMatch> {
+    let (salt, signing) = (asked.get(SecretMatch::SALT)?, asked.get(SecretMatch::SIGNING)?);
+    let is = |secret: &Secret, digest: &str| {
+        bool::from(SecretMatch::digest(salt, secret).as_bytes().ct_eq(digest.as_bytes()))
+    };
+    let own = config.inner_client_authentication_credentials.as_ref();
+    let mut of_file = [signing].into_iter().chain(asked.get(SecretMatch::ACCEPTED));
+    Some(SecretMatch {
+        has_accounts: config.authentication_enabled,
+        has_secret: own.is_some(),
+        accepts_file: own
+            .into_iter()
+            .flat_map(ServerCredentials::secrets)
+            .any(|it| is(it, signing)),
+        file_accepts: own.is_some_and(|own| of_file.any(|it| is(&own.signing.secret_key, it))),
+    })
 }
 
 /// Transfers leadership to another member. If the named member already leads, it keeps leadership.
@@ -450,22 +474,13 @@ fn log_stats(member: &Member, put: Put<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use raft_log::LogIndex;
-    use raftmq_replication::{PeerState, PeerStatus};
+    use raftmq_replication::PeerStatus;
 
     use super::*;
 
     #[test]
     fn an_impossible_leadership_transfer_reports_the_reason() {
-        let peer = |id, connected| PeerStatus {
-            id,
-            matched: LogIndex(0),
-            state: PeerState::Unknown,
-            connected,
-            may_lead: true,
-            client_addr: None,
-            level: 0,
-        };
+        let peer = |id, connected| PeerStatus { id, connected, ..PeerStatus::default() };
         let status = |connected| ReplicaStatus {
             member: 2,
             peers: vec![peer(1, connected), peer(3, false)],

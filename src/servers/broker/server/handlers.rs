@@ -225,7 +225,7 @@ pub async fn call_handler(
             crate::group_address::grants::answer(&parts.group_address, command).await
         }
         Task::GET_HELD_CONNECTIONS => Ok(parts.group_address.answer_follower(command)),
-        Task::RAFT_STATUS => broker::raft_status(&parts.leadership),
+        Task::RAFT_STATUS => broker::raft_status(&parts.leadership, &command.ext_fields),
         Task::COMPARE_STATE => consistency::comparison::answer(&parts.consistency, command).await,
         Task::RAISE_FEATURE_LEVEL => role::level_raise::raise_on_request(member).await,
         Task::CHANGE_MEMBERS | Task::ADD_STANDBYS | Task::SWITCH_SITE => {

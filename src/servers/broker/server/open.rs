@@ -13,6 +13,7 @@ use raftmq_replication::machine::Machine as _;
 use raftmq_replication::{MendedLog, ReplicaOptions, StartError, mend_log, open_log};
 use raftmq_state_machine as engine;
 use raftmq_state_machine::host::Host;
+use raftmq_state_machine::state::level::MEMBER_PROOFS;
 use raftmq_state_machine::{DedupLimits, Group, GroupOptions, StorageOptions};
 
 use super::disk_reserve;
@@ -98,6 +99,7 @@ pub async fn open<H: Host>(
     let dependencies = GroupDependencies { effects, storage: backends.options(&key_file) };
     let (log, group) = open_whole(host, &disk, config, &dependencies, options, distrust).await?;
     key_file.store().map_err(unusable)?;
+    options.requires_proofs = group.view.level() >= MEMBER_PROOFS;
     Ok(Store { log, group, backends, key_file })
 }
 

@@ -42,6 +42,7 @@ pub(super) fn of_every_member<D: Disk>(
         spawn(comparison::keep(parts.consistency.clone(), parts.storage.clone(), log)),
         spawn(handover::run(parts.leadership.clone())),
         spawn(level_raise::raise_in_time(parts.member.clone())),
+        spawn(level_raise::require_proofs(parts.member.clone())),
     ]
 }
 

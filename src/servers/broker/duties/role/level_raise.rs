@@ -10,7 +10,8 @@
 //! before the leader serves.
 //!
 //! Invariant: a leader raises the level above the floor only while it is connected to every other member, and only to a
-//! level that all of them know.
+//! level that all of them know. With accounts, it reaches `MEMBER_PROOFS` only if all members will admit each other
+//! there.
 
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ use raft_log::Term;
 use raftmq_config::BrokerConfig;
 use raftmq_protocol::code::response;
 use raftmq_replication::machine::Refusal;
-use raftmq_replication::{MemberName, ReplicaStatus};
-use raftmq_state_machine::GroupView;
+use raftmq_replication::{MemberName, PeerStatus, ReplicaStatus};
+use raftmq_state_machine::state::level::MEMBER_PROOFS;
 use raftmq_state_machine::state::{Command, LEVEL, LEVEL_FLOOR};
 use tokio::time::{Duration, Instant, interval, sleep};
 
@@ -37,6 +38,34 @@ fn all_connected(status: &ReplicaStatus) -> bool {
     status.peers.iter().all(|peer| peer.connected)
 }
 
+/// Returns a member that others may refuse once proofs are required. All members have a secret in common if each has
+/// proved the leader's. A member with only a certificate and one with only the secret could not talk.
+fn unproved(has_accounts: bool, status: &ReplicaStatus) -> Option<&PeerStatus> {
+    let peers = &status.peers;
+    let has_accounts = has_accounts || peers.iter().any(|peer| peer.has_accounts);
+    if !has_accounts || peers.iter().all(|peer| peer.has_certificate) {
+        return None;
+    }
+    let lacking = peers.iter().filter(|peer| peer.has_proved_secret != Some(true));
+    lacking.min_by_key(|peer| peer.has_certificate)
+}
+
+/// Returns whether nothing but the members' versions limits the level.
+fn all_ready(config: &BrokerConfig, status: &ReplicaStatus) -> bool {
+    all_connected(status) && unproved(config.authentication_enabled, status).is_none()
+}
+
+/// Tells the replica when the group has reached the level at which members must prove the servers' secret.
+pub async fn require_proofs(member: Arc<Member>) {
+    let mut status = member.replica.status();
+    while member.view.level() < MEMBER_PROOFS {
+        if status.changed().await.is_err() {
+            return;
+        }
+    }
+    member.replica.require_proofs();
+}
+
 /// Raises the feature level once all members have supported a higher one for the configured time.
 pub async fn raise_in_time(member: Arc<Member>) {
     let wait = Duration::from_millis(member.config.feature_level_raise_after_ms);
@@ -50,7 +79,7 @@ pub async fn raise_in_time(member: Arc<Member>) {
         let now = looks.tick().await;
         let (level, may_raise) = {
             let status = member.status.borrow();
-            (known_by_all(&status), status.serving && all_connected(&status))
+            (known_by_all(&status), status.serving && all_ready(&member.config, &status))
         };
         if level != known.0 {
             known = (level, now);
@@ -69,8 +98,9 @@ pub async fn begin(member: Arc<Member>, term: Term) {
         return;
     }
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
-    let can_rise =
-        |status: &ReplicaStatus| all_connected(status) && known_by_all(status) > LEVEL_FLOOR;
+    let can_rise = |status: &ReplicaStatus| {
+        all_ready(&member.config, status) && known_by_all(status) > LEVEL_FLOOR
+    };
     let mut status = member.status.clone();
     while member.leads_in(term) {
         match member.view.is_new() {
@@ -107,7 +137,7 @@ async fn raise(member: &Member, level: u32) -> Result<(), Refusal> {
 pub async fn raise_on_request(member: &Member) -> Outcome {
     let status = member.status.borrow().clone();
     if member.view.level() < LEVEL {
-        if let Some(reason) = obstacle(&member.view, &member.config, &status) {
+        if let Some(reason) = obstacle(member.view.level() + 1, &member.config, &status) {
             return Err(Failure::new(response::SYSTEM_ERROR, reason));
         }
         raise(member, known_by_all(&status)).await?;
@@ -118,37 +148,67 @@ pub async fn raise_on_request(member: &Member) -> Outcome {
 }
 
 /// The member that prevents the next level, and what to do about it.
-fn obstacle(view: &GroupView, config: &BrokerConfig, status: &ReplicaStatus) -> Option<String> {
-    let next = view.level() + 1;
-    let peer = status.peers.iter().find(|peer| !peer.connected || peer.level < next)?;
+fn obstacle(next: u32, config: &BrokerConfig, status: &ReplicaStatus) -> Option<String> {
+    let behind = status.peers.iter().find(|peer| !peer.connected || peer.level < next);
+    let peer = behind.or_else(|| unproved(config.authentication_enabled, status))?;
     let configured = config.dleger_peers.iter().find(|known| known.raft_id() == peer.id);
     let name = configured.map_or_else(|| MemberName(peer.id).to_string(), ToString::to_string);
-    Some(match peer.connected {
-        true => format!("member {name} does not know feature level {next}: upgrade it first"),
-        false => format!(
+    Some(if peer.connected && peer.level < next {
+        format!("member {name} does not know feature level {next}: upgrade it first")
+    } else if peer.connected
+        || (config.authentication_enabled && peer.has_proved_secret == Some(false))
+    {
+        format!(
+            "member {name} has not proved the servers' secret, which feature level {MEMBER_PROOFS} demands: give all \
+             members the same innerClientAuthenticationCredentials"
+        )
+    } else {
+        format!(
             "member {name} is not connected: start it first, because every member must know the \
              new level"
-        ),
+        )
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use raftmq_replication::{PeerState, PeerStatus};
-
     use super::*;
 
     fn status(peers: &[(bool, u32)]) -> ReplicaStatus {
         let peers = peers.iter().zip(2..).map(|(&(connected, level), id)| PeerStatus {
             id,
-            matched: raft_log::LogIndex(0),
-            state: PeerState::Unknown,
             connected,
-            may_lead: true,
-            client_addr: None,
             level,
+            ..PeerStatus::default()
         });
         ReplicaStatus { member: 1, peers: peers.collect(), ..ReplicaStatus::default() }
+    }
+
+    #[test]
+    fn with_accounts_all_members_need_the_leaders_secret_or_all_a_certificate() {
+        let (proved, differs) = ((Some(true), false), (Some(false), false));
+        let (certified, both) = ((Some(false), true), (Some(true), true));
+        for (shown, lacking) in [
+            ([proved, both], None),
+            ([certified, both], None),
+            ([proved, differs], Some(3)),
+            ([(None, false), proved], Some(2)),
+            ([certified, differs], Some(3)),
+            ([certified, proved], Some(2)),
+        ] {
+            let mut status = status(&[(true, LEVEL); 2]);
+            for (peer, shown) in status.peers.iter_mut().zip(shown) {
+                (peer.has_proved_secret, peer.has_certificate) = shown;
+            }
+            assert_eq!(unproved(true, &status).map(|it| it.id), lacking, "{shown:?}");
+            assert_eq!(unproved(false, &status), None);
+            status.peers[0].has_accounts = true;
+            assert_eq!(
+                unproved(false, &status).map(|it| it.id),
+                lacking,
+                "a follower has accounts"
+            );
+        }
     }
 
     #[test]
