@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use crate::support::admin::Answer;
-use crate::support::cluster::BOOT_LIMIT;
+use crate::support::accounts;
+use crate::support::admin::{self, Answer};
+use crate::support::cluster::{BOOT_LIMIT, BROKER_NAME, Cluster};
 use crate::support::fleet::Fleet;
 use crate::support::poll;
 
@@ -97,4 +98,65 @@ fn a_group_that_still_waits_for_its_first_members_may_be_changed_or_dropped() {
     for groups in [&["a", "b"][..], &["a"]] {
         succeeds(run(&fleet, "prepareRollout", groups, 1, ""));
     }
+}
+
+/// The servers' credentials of [`accounts::SETTINGS`] after so many rounds of a rotation.
+pub fn servers_secret(round: usize) -> String {
+    let secrets = [
+        r#""secretKey":"m-secret""#,
+        r#""secretKey":"m-secret","acceptedSecretKey":"n-secret""#,
+        r#""secretKey":"n-secret","acceptedSecretKey":"m-secret""#,
+        r#""secretKey":"n-secret""#,
+    ];
+    format!(
+        "innerClientAuthenticationCredentials={{\"accessKey\":\"members\",{}}}\n",
+        secrets[round]
+    )
+}
+
+/// Runs `prepareRollout` with a file that has accounts and the secrets of this round. As in the chart, the command
+/// signs with the file's secret.
+pub fn prepare_round(cluster: &Cluster, round: usize) -> Answer {
+    let directory = tempfile::tempdir().unwrap();
+    let text = format!(
+        "brokerClusterName=RaftCluster\ndLegerGroup={BROKER_NAME}\ndLegerPeers={}\n{}{}",
+        cluster.peers(BROKER_NAME, 0..3),
+        accounts::SETTINGS,
+        servers_secret(round)
+    );
+    fs::write(directory.path().join("group.conf"), text).unwrap();
+    let signer = ("members", if round < 2 { "m-secret" } else { "n-secret" });
+    let words = ["prepareRollout", "-f", directory.path().to_str().unwrap()];
+    admin::run_at(&cluster.name_servers(), Some(signer), &words)
+}
+
+#[test]
+fn a_rollout_of_the_servers_secret_goes_one_round_forth_or_back_and_names_a_missing_one() {
+    let (first, second) = (Some("Round 1"), Some("Round 2"));
+    for (running, refusals) in [
+        [None, None, first, first],
+        [None, None, None, second],
+        [second, None, None, None],
+        [first, first, None, None],
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let cluster =
+            Cluster::start_with(&format!("{}{}", accounts::SETTINGS, servers_secret(running)));
+        for (round, refusal) in refusals.into_iter().enumerate() {
+            let answer = prepare_round(&cluster, round);
+            assert!(!answer.problem.contains("-secret"), "{answer:?}");
+            match refusal {
+                Some(why) => is_refused(answer, why),
+                None => drop(succeeds(answer)),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_rollout_switches_accounts_on_only_after_the_members_have_the_servers_secret() {
+    is_refused(prepare_round(&Cluster::start(), 0), "has no servers' secret");
+    succeeds(prepare_round(&Cluster::start_with(&servers_secret(0)), 0));
 }

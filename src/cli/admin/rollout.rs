@@ -28,16 +28,20 @@ use crate::common::leader::at_leader;
 use crate::common::{AdminError, print, profile};
 use crate::doctor::wait::until_rollable;
 use crate::raft::members::await_end;
+use crate::raft::secrets;
 use crate::raft::sync_members::{self, Change};
 
 pub(crate) async fn prepare(admin: &Admin, arguments: &RolloutArgs) -> Result<(), AdminError> {
     let files = read(arguments)?;
     let configs: Vec<BrokerConfig> = files.iter().map(load).collect::<Result<_, _>>()?;
+    // First, because this command may itself sign with the secret of the files.
+    secrets::check_name_servers(admin, &configs).await?;
     let known = bootstrapped_groups(admin).await?;
     let (mut running, mut voters) = (Vec::new(), BTreeMap::new());
     // A group that is new or wholly stopped has no majority to lose, and new files may be what it needs.
     for (file, config) in files.iter().zip(&configs) {
         let Some(members) = known.registered.get(file.broker_name()) else { continue };
+        secrets::check_members(config, members).await?;
         compare(admin, config, &members[0].cluster).await?;
         voters.insert(file.broker_name(), staying_voters(admin, file).await?);
         running.push(file);

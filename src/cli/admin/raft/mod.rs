@@ -5,6 +5,7 @@ pub mod controller;
 pub mod ha;
 pub mod history;
 pub mod members;
+pub mod secrets;
 pub mod sync_members;
 pub mod terms;
 pub mod time;
