@@ -6,6 +6,7 @@
 
 mod level_floor;
 mod newer_level;
+mod proofs;
 mod same_state;
 
 use std::collections::BTreeMap;
@@ -33,7 +34,7 @@ const PRODUCERS: usize = 3;
 const LIMIT: Duration = Duration::from_secs(60);
 /// The highest feature level of the last release, and that of this version.
 const RELEASED_LEVEL: u64 = 15;
-const LEVEL: u64 = 15;
+const LEVEL: u64 = 16;
 /// Acknowledged messages between two steps.
 const SENDS: u64 = 300;
 /// Small segments: every member keeps a snapshot of its state where a segment ends, and these must be equal.
@@ -223,8 +224,29 @@ fn members_of_the_last_release_and_of_this_version_work_in_one_group() {
             matches!(packet, Some(mqtt::Packet::Publish(it)) if it.payload == payload.as_bytes())
         );
     }
-    upgrade.replace_all(built());
+    upgrade.replace(0, built());
+    // The release knows no level above the group's, so only a leader of this version can refuse the request.
+    upgrade.lead(0);
+    let refused = upgrade.cluster.ask_admin(&["raiseFeatureLevel", "-c", "RaftCluster"]);
+    assert!(!refused.success() && refused.problem.contains("upgrade it first"), "{refused:?}");
+    upgrade.replace(1, built());
+    upgrade.replace(2, built());
+    assert_eq!(upgrade.levels().unwrap(), [RELEASED_LEVEL; MEMBERS]);
+    let doctor = upgrade.cluster.ask_admin(&["doctor"]);
+    assert!(doctor.success() && doctor.printed.contains("it can still go back"), "{doctor:?}");
     upgrade.raise_level();
+
+    // A member of the release now says why it cannot take part, and the group goes on without it.
+    let late = (upgrade.cluster.await_leader(None).0 + 1) % MEMBERS;
+    upgrade.cluster.kill(late);
+    upgrade.cluster.spawn_as(late, &earlier);
+    poll::until("it says why it cannot go on", LIMIT, || {
+        let said = |why| upgrade.cluster.process(late).said(why).then_some(());
+        said("newer version wrote it").or_else(|| said("a newer one has run here"))
+    });
+    upgrade.sends_go_on();
+    upgrade.cluster.kill(late);
+    upgrade.cluster.restart(late);
     assert_equal_snapshots(upgrade.finish().directory());
 }
 

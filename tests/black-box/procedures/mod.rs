@@ -2,6 +2,7 @@
 
 mod disasters;
 mod page;
+mod secured;
 mod site;
 mod storage;
 

@@ -9,11 +9,11 @@ use std::time::Instant;
 
 use super::page::blocks;
 use crate::support::cluster::{self, BOOT_LIMIT, BROKER_NAME, Cluster, built};
-use crate::support::official;
 use crate::support::ports::HeldPorts;
 use crate::support::process::Process;
 use crate::support::steady::STEADY;
 use crate::support::steady_clients::{Figures, PATIENT, SHIPPED_DRAIN, SteadyClients};
+use crate::support::{accounts, official};
 
 const SETTINGS: &str = "routeAliasEnable=true\ndrainTimeoutMs=2000\nrestoreQuietMs=0\n\
                         transactionTimeOut=1000\ntransactionCheckInterval=3000\ntransactionCheckMax=100\n";
@@ -52,6 +52,14 @@ impl Site {
         let mut java = SteadyClients::java("5.5.1", &cluster);
         java.envs(tuning.iter().copied());
         let mut clients = SteadyClients::of(java, &cluster, "Orders", &["-r", "2", "-w", "2"]);
+        let mut variables = Vec::new();
+        if let Some((name, secret)) = cluster.operator() {
+            let rights = [("Topic:*", "Pub,Sub"), ("Group:*", "Sub")];
+            accounts::create_client(&rights, |words| cluster.ask_admin(words));
+            let keys = accounts::keys(true);
+            clients.ask(&format!("sign {} {}", keys[0].1, keys[1].1));
+            variables = vec![(keys[0].0, name), (keys[1].0, secret)];
+        }
         clients.ask("start");
         let mut names = vec![
             (SAMPLE_FILE.to_owned(), BROKER_FILES[0].to_owned()),
@@ -62,14 +70,7 @@ impl Site {
         names.extend(
             (0..3).map(|at| (format!("10.77.0.1{at}:40911"), cluster.raft_address(at).to_string())),
         );
-        Site {
-            clients,
-            variables: Vec::new(),
-            names,
-            began: Instant::now(),
-            ports: Vec::new(),
-            cluster,
-        }
+        Site { clients, variables, names, began: Instant::now(), ports: Vec::new(), cluster }
     }
 
     fn named(&self, text: &str) -> String {

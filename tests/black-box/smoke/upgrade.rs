@@ -30,7 +30,7 @@ const LEVEL_OF_MEMBERS: u64 = 6;
 /// From this feature level on, a store with every feature has the denials of a deleted user.
 const LEVEL_OF_FORMER_USERS: u64 = 15;
 /// The highest feature level of this version.
-const LEVEL: u64 = 15;
+const LEVEL: u64 = 16;
 const ORDERS: &str = "Orders";
 const QUEUES: i32 = 2;
 const LATER: &str = "Later";
@@ -178,6 +178,19 @@ fn a_store_of_the_first_release_has_later_features_at_once_and_keeps_its_new_lev
     drop(member);
     let (member, _) = Member::start(built(), folder.path(), NO_AUTOMATIC_RAISE);
     assert_eq!(member.feature_level(), LEVEL_FLOOR);
+}
+
+#[test]
+fn a_store_of_the_last_release_rises_after_the_configured_time_and_stays_there() {
+    let folder = fixtures::unpacked("store-level-15");
+    let (member, _) = Member::start(built(), folder.path(), "");
+    assert_eq!(member.feature_level(), LEVEL_FLOOR);
+    drop(member);
+    let (member, _) = Member::start(built(), folder.path(), "featureLevelRaiseAfterMs=1");
+    poll::until("the level rises", LIMIT, || (member.feature_level() == LEVEL).then_some(()));
+    drop(member);
+    let (member, _) = Member::start(built(), folder.path(), "");
+    assert_eq!(member.feature_level(), LEVEL);
 }
 
 /// Writes a store with files of all kinds. The process is killed several times.

@@ -13,7 +13,10 @@ use crate::support::poll;
 #[test]
 fn archives_of_releases_are_restored_with_tiering_and_a_rotated_key() {
     for level in LEVELS_WITH_ARCHIVES {
-        restore_and_check(fixtures::unpacked(&format!("archive-level-{level}")).path());
+        restore_and_check(
+            fixtures::unpacked(&format!("archive-level-{level}")).path(),
+            LEVEL_FLOOR,
+        );
     }
 }
 
@@ -50,10 +53,11 @@ fn the_archive_fixture_generator_writes_a_valid_archive() {
     send_numbered(&mut wire, NUMBERED_MESSAGES / 2..NUMBERED_MESSAGES);
     poll::until("segments leave the disk", LIMIT, || member.fact("tieredBytes"));
     await_archived(&member);
+    let level = member.feature_level().max(LEVEL_FLOOR);
     drop(member);
     std::fs::remove_dir_all(folder.join("store")).unwrap();
     fixtures::keep("RAFTMQ_KEEP_ARCHIVE", folder, &["archive"]);
-    restore_and_check(folder);
+    restore_and_check(folder, level);
 }
 
 fn await_archived(member: &Member) {
@@ -70,12 +74,12 @@ fn restore(folder: &Path, settings: &str) -> String {
 }
 
 /// Restores with only the second key, and checks that the member has all messages and goes on with the archive.
-fn restore_and_check(folder: &Path) {
+fn restore_and_check(folder: &Path, level: u64) {
     let settings = format!("{}{NO_AUTOMATIC_RAISE}", archive_settings(folder, SECOND_KEY));
     let restored = restore(folder, &settings);
     assert!(restored.contains("MiB stay in run"), "{restored}");
     let (member, mut wire) = Member::start(built(), folder, &settings);
-    assert_eq!(member.feature_level(), LEVEL_FLOOR);
+    assert_eq!(member.feature_level(), level);
     member.await_indexes();
     assert_numbered(&mut wire, NUMBERED_MESSAGES);
     await_archived(&member);

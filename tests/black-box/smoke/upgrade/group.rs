@@ -9,7 +9,7 @@ use crate::support::poll;
 
 #[test]
 fn a_stopped_group_of_release_0_1_1_starts_and_has_every_message() {
-    start_and_check(&mut fixtures::stopped_group_at_level_14());
+    start_and_check(&mut fixtures::stopped_group_at_level_14(), LEVEL_FLOOR);
 }
 
 /// The log has two terms. One member stops before the last message, as in a group that is stopped under load.
@@ -24,6 +24,7 @@ fn the_group_fixture_generator_writes_a_valid_group() {
         let members = cluster.raft_status()?;
         members.iter().all(|it| it["featureLevel"] == it["knownFeatureLevel"]).then_some(())
     });
+    let level = cluster.raft_status_of(first)["featureLevel"].as_u64().unwrap().max(LEVEL_FLOOR);
     send_numbered(&mut cluster.connect(first), 0..NUMBERED_MESSAGES / 2);
     cluster.kill(first);
     let (second, _) = cluster.await_leader(Some(first));
@@ -37,7 +38,7 @@ fn the_group_fixture_generator_writes_a_valid_group() {
     }
     fixtures::keep("RAFTMQ_KEEP_GROUP", cluster.directory(), &["store-n0", "store-n1", "store-n2"]);
     cluster.replace_name_server(built());
-    start_and_check(&mut cluster);
+    start_and_check(&mut cluster, level);
 }
 
 fn stop(cluster: &mut Cluster, member: usize) {
@@ -46,14 +47,14 @@ fn stop(cluster: &mut Cluster, member: usize) {
     assert!(process.wait().success(), "{}", process.tail());
 }
 
-fn start_and_check(cluster: &mut Cluster) {
+fn start_and_check(cluster: &mut Cluster, level: u64) {
     cluster.restart_all(&[0, 1, 2]);
     let (leader, _) = cluster.await_leader(None);
-    assert_eq!(cluster.raft_status_of(leader)["featureLevel"], LEVEL_FLOOR);
+    assert_eq!(cluster.raft_status_of(leader)["featureLevel"], level);
     assert_numbered(&mut cluster.connect(leader), NUMBERED_MESSAGES);
     send_numbered(&mut cluster.connect(leader), NUMBERED_MESSAGES..NUMBERED_MESSAGES + 1);
     for (member, status) in cluster.await_equal_logs(LIMIT).iter().enumerate() {
-        assert_eq!(status["featureLevel"], LEVEL_FLOOR);
+        assert_eq!(status["featureLevel"], level);
         assert_numbered(&mut cluster.connect(member), NUMBERED_MESSAGES + 1);
     }
 }

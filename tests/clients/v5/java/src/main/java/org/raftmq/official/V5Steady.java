@@ -9,6 +9,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.producer.Producer;
@@ -26,7 +27,13 @@ final class V5Steady {
         BufferedReader commands = new BufferedReader(new InputStreamReader(System.in));
         commands.readLine();
         ClientServiceProvider provider = ClientServiceProvider.loadService();
-        ClientConfiguration configuration = ClientConfiguration.newBuilder().setEndpoints(arguments[0]).build();
+        var builder = ClientConfiguration.newBuilder().setEndpoints(arguments[0]);
+        String user = System.getenv("RAFTMQ_ACCESS_KEY");
+        if (user != null) {
+            builder.setCredentialProvider(
+                new StaticSessionCredentialsProvider(user, System.getenv("RAFTMQ_SECRET_KEY")));
+        }
+        ClientConfiguration configuration = builder.build();
         Set<String> got = ConcurrentHashMap.newKeySet();
         AtomicLong again = new AtomicLong();
         AtomicLong waitMs = new AtomicLong();
