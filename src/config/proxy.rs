@@ -43,7 +43,8 @@ settings_with_tls! {
             "The IP addresses and networks that are served without an account, separated by commas. This machine always \
              is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
-            "Whether clients have to sign their calls. The brokers verify signatures and permissions.";
+            "Whether clients have to sign their calls even to broker groups without accounts. Calls to a group with \
+             accounts always need a signature, which the brokers verify.";
         inner_client_authentication_credentials: Option<ServerCredentials> =
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which this proxy signs requests to brokers and name servers, the same as in their \
@@ -66,10 +67,21 @@ settings_with_tls! {
 }
 
 impl ProxyConfig {
-    /// Whether the text of a file is JSON, and not properties.
+    /// Whether the text of a file is meant as JSON, and not as properties.
     pub fn is_json(text: &str) -> bool {
-        text.trim_start().starts_with('{')
+        // Behind a malformed comment, the opening brace would pass for a key.
+        let has_brace = |it: Properties| it.iter().any(|(key, _)| key.starts_with('{'));
+        without_comments(text).trim_ascii_start().starts_with(b"{")
+            || Properties::parse(text).is_ok_and(has_brace)
     }
+}
+
+/// Replaces the comments in JSON by blanks, so that errors name the right line.
+fn without_comments(text: &str) -> Vec<u8> {
+    let mut bytes = text.as_bytes().to_vec();
+    // This stops at a slash that begins no comment, which the JSON parser then reports with its position.
+    let _ = json_strip_comments::strip_slice(&mut bytes);
+    bytes
 }
 
 impl Configuration for ProxyConfig {
@@ -82,9 +94,10 @@ impl Configuration for ProxyConfig {
         if !ProxyConfig::is_json(text) {
             return Ok(Properties::parse(text)?);
         }
-        let values: Map<String, Value> = serde_json::from_str(text).map_err(|error| {
-            io::Error::new(io::ErrorKind::InvalidData, format!("it is no valid JSON: {error}"))
-        })?;
+        let values: Map<String, Value> =
+            serde_json::from_slice(&without_comments(text)).map_err(|error| {
+                io::Error::new(io::ErrorKind::InvalidData, format!("it is no valid JSON: {error}"))
+            })?;
         let mut properties = Properties::default();
         for (key, value) in values.iter().filter(|it| !it.1.is_null()) {
             properties.set(key, &value.as_str().map_or_else(|| value.to_string(), str::to_owned));
@@ -147,6 +160,36 @@ mod tests {
                 ProxyConfig::from_text(json).unwrap_err().to_string().contains(words),
                 "{json}"
             );
+        }
+    }
+
+    #[test]
+    fn a_json_file_may_have_comments_anywhere() {
+        for comment in [
+            "// a \"proxy\" {",
+            "/* 代理\n * x = 1 */",
+            "# a\n\n// b\r\n/**/",
+            "\n  /* { */ // \\u",
+        ] {
+            let json = format!(
+                "{comment}\n{{ {comment}\n\"namesrvAddr\": \"a:1\", \"grpcServerPort\": 7, {comment}\n\
+                 \"tlsKeyPassword\": \"a #b //c /*d*/\" }} {comment}"
+            );
+            let config = ProxyConfig::from_text(&json).unwrap();
+            let read = (config.grpc_server_port, config.tls_key_password.expose());
+            assert_eq!(read, (7, "a #b //c /*d*/"), "{comment}");
+        }
+        let properties = "# {\nnamesrvAddr=a:1\ninnerClientAuthenticationCredentials=\\\n\
+                          {\"accessKey\":\"a\",\"secretKey\":\"s\"}";
+        assert!(!ProxyConfig::is_json(properties));
+    }
+
+    #[test]
+    fn json_behind_a_malformed_comment_is_refused_without_showing_its_values() {
+        for comment in ["/* not closed", "/ one slash", "! of properties", "<!-- of XML -->"] {
+            let json = format!("{comment}\n{{\n\"tlsKeyPassword\": \"hidden\"\n}}");
+            let error = ProxyConfig::from_text(&json).unwrap_err().to_string();
+            assert!(error.contains("no valid JSON") && !error.contains("hidden"), "{error}");
         }
     }
 
