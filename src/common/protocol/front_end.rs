@@ -14,8 +14,14 @@ pub const USER: &str = "raftUser";
 pub const USER_ADDRESS: &str = "raftUserAddress";
 /// In the response to `CHECK_ACCESS`: this broker has authentication disabled, so its accounts cannot be trusted.
 pub const IS_OPEN: &str = "isOpen";
-/// In a leader's registration, if it checks accounts: whether any was ever stored in its group. A new group knows only
-/// the first user of its file.
+/// In `CHECK_ACCESS` for a gRPC call: the name of the method that the client has called.
+pub const GRPC_METHOD: &str = "grpcMethod";
+/// In `CHECK_ACCESS` for a gRPC call: `ip:port` of the client's connection.
+pub const CLIENT_ADDRESS: &str = "clientAddress";
+/// In the response to `GET_NAMESRV_CONFIG`: the addresses that were refused lately, separated by commas.
+pub const REFUSED_ADDRESSES: &str = "refusedAddresses";
+/// In the registration of a broker that checks accounts: whether any was ever stored in its group. A new group knows
+/// only the first user of its file. Only a leader's value counts.
 pub const HAS_ACCOUNTS: &str = "raftHasAccounts";
 /// In `UPDATE_CONSUMER_OFFSET`: the commit has no effect if the group's offset is higher.
 pub const ONLY_FORWARD: &str = "raftOnlyForward";

@@ -61,5 +61,5 @@ pub fn run(arguments: &NamesrvArgs, logging: &Logging) -> ExitCode {
         server.shutdown().await;
         Ok::<(), NamesrvError>(())
     };
-    serve(server, |_| 1)
+    serve(server, NamesrvError::exit_code)
 }

@@ -2,6 +2,7 @@
 
 use raft_log::Fatal;
 use raftmq_encryption::KeyError;
+use raftmq_namesrv::NamesrvError;
 use raftmq_replication::StartError;
 use raftmq_state_machine::store::StoreError;
 
@@ -34,6 +35,9 @@ pub enum BrokerError {
         /// The error from the system.
         source: std::io::Error,
     },
+    /// The hosted name server cannot start.
+    #[error("cannot host a name server (namesrvListenPort): {0}")]
+    NameServer(#[from] NamesrvError),
     /// Replication cannot start.
     #[error(transparent)]
     Replica(#[from] StartError),
@@ -43,6 +47,7 @@ impl BrokerError {
     /// The process's exit code.
     pub fn exit_code(&self) -> i32 {
         let fatal = match self {
+            BrokerError::NameServer(error) => return error.exit_code(),
             BrokerError::Replica(StartError::Log(error)) => error.fatal(),
             BrokerError::Store(StoreError::NewerFormat { .. }) => Some(Fatal::NewerFormat),
             BrokerError::System { source, .. } => source

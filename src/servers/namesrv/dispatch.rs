@@ -250,7 +250,11 @@ impl Service {
             let Some((_, old)) = current.iter().find(|(spec, _)| spec.key == key) else {
                 return Err(refuse(format!("{key} is not a key of this name server")));
             };
-            if RESTART_KEYS.contains(&key) && old != value {
+            if RESTART_KEYS.contains(&key) {
+                // A secret is shown masked, and the mask must not replace it in the file.
+                if old == value {
+                    continue;
+                }
                 return Err(refuse(format!(
                     "{key} cannot be changed while the name server runs; change it in its file and \
                      restart it"
@@ -272,11 +276,6 @@ impl Service {
         let route = self.table.route(topic).unwrap_or_default();
         let names = route.queue_datas.iter().map(|queues| queues.broker_name.as_str());
         names.collect::<Vec<_>>().join(" ")
-    }
-
-    /// Returns whether requests with this code are authenticated before they reach the service.
-    pub(super) fn has_checked(&self, code: i32) -> bool {
-        self.config.authentication_enabled && !self.config.authentication_whitelist.contains(&code)
     }
 }
 

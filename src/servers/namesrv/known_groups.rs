@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::kv::store;
 
-/// Maximum number of remembered groups. Any client may register unless the name server authenticates.
+/// Maximum number of remembered groups. Any trusted client may register while no group has accounts.
 const GROUPS_MAX: usize = 4_096;
 /// Maximum length of a group's name, cluster, history or list of members.
 const TEXT_BYTES_MAX: usize = 1_024;
@@ -51,6 +51,13 @@ pub struct Standing {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownGroups {
     groups: BTreeMap<String, KnownGroup>,
+    /// Whether the file is from a release that served every address. Those releases skip this field and omit it.
+    #[serde(rename = "wasOpenToAll", default = "yes")]
+    pub was_open_to_all: bool,
+}
+
+fn yes() -> bool {
+    true
 }
 
 impl KnownGroups {
@@ -117,6 +124,12 @@ impl KnownGroups {
                 standing.has_accounts != Some(false) || !clusters.contains(&*standing.cluster)
             })
         }
+    }
+
+    /// Returns a group that checks accounts and is not decommissioned.
+    pub fn checking_accounts(&self) -> Option<&str> {
+        let checks = |it: &Standing| it.has_accounts.is_some() && !(it.is_closed && it.has_stopped);
+        self.groups.iter().find(|(_, it)| checks(&it.standing)).map(|(name, _)| name.as_str())
     }
 
     /// Returns the clusters in which a group that is not decommissioned has accounts.

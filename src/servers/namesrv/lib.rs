@@ -3,7 +3,7 @@
 //! Brokers register with every name server, and a client queries any one of them. Name servers talk to each other
 //! only when `joining`, and persist only the key-value settings and the `known_groups`. `route_table` is the state,
 //! `service` handles the requests, and `server` owns the socket. Only `server` uses a clock, files or connections.
-//! `controller` serves RocketMQ controller requests by querying the brokers. `auth` authenticates callers, and `record`
+//! `controller` serves RocketMQ controller requests by querying the brokers. `auth` admits callers, and `record`
 //! sends admin changes to a broker's audit log. `histories` fences a second group with the same name.
 //!
 //! Invariant: under each broker name, broker id 0 (master) belongs to the leader with the highest Raft term in the
@@ -45,8 +45,10 @@ mod static_topics;
 
 pub use joining::copy_key_values;
 pub use kv::{KvError, ORDER_TOPIC_CONFIG};
-pub use server::{NameServer, NamesrvError};
+pub use server::{HostingBroker, NameServer, NamesrvError};
 
+#[cfg(test)]
+mod auth_tests;
 #[cfg(test)]
 mod route_table_tests;
 #[cfg(test)]

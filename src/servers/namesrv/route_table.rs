@@ -49,6 +49,8 @@ pub(super) struct Group {
     pub address: Option<GroupAddress>,
     /// Whether the group's most recent leader served MQTT or AMQP.
     pub serves_gateways: bool,
+    /// Whether the group's most recent leader checked accounts.
+    pub checks_accounts: bool,
     /// Follower addresses for aliases, from the most recent leader. Kept after that leader dies, which is when
     /// producers need them.
     pub alias_addresses: Vec<String>,

@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use raft_log::{Disk, DiskFile, Lane, RealDisk, replace_file};
-use raftmq_config::{NamesrvConfig, replace_line_in_file};
+use raftmq_config::{NamesrvConfig, TRUSTED_NETWORKS_ADVICE, replace_line_in_file};
 use raftmq_net::remoting::{
     ClientOptions, Connection, RemotingClient, RemotingCommand, RemotingServer, Request,
     RequestHandler, Security, ServerOptions,
 };
 use raftmq_net::tls::{Dialer, Port, TlsError};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::REFUSED_ADDRESSES;
 use raftmq_protocol::hosted::HostedNameServers;
 use raftmq_protocol::{alias, liveness};
 use thiserror::Error;
@@ -24,7 +26,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info, warn};
 
-use super::auth::{self, AuthorizingHandler, Brokers};
+use super::auth::{Admission, CREDENTIALS_LINE, Guard, Verdict};
 use super::controller;
 use super::known_groups::KnownGroups;
 use super::kv::{KvConfig, KvError};
@@ -32,6 +34,8 @@ use super::record;
 use super::service::{Answer, PendingWrite, Service};
 
 const HOSTED_GROUPS_FILE: &str = "namesrv-groups.json";
+/// The exit code of a server whose config file cannot be used.
+const EXIT_CONFIGURATION: i32 = 78;
 
 /// Why a name server does not start.
 #[derive(Debug, Error)]
@@ -52,6 +56,37 @@ pub enum NamesrvError {
     /// The key-value settings cannot be read.
     #[error(transparent)]
     Kv(#[from] KvError),
+    /// A group with accounts is remembered, and its registrations could not be checked.
+    #[error(
+        "this name server remembers the broker group {group}, which has accounts: add this line to its config file, \
+         as in the brokers' files: {CREDENTIALS_LINE}. If no group has accounts any more, delete {file} instead"
+    )]
+    NoCredentials { group: String, file: PathBuf },
+    /// Clients that an earlier release has served would be refused.
+    #[error(
+        "trustedNetworks is missing: {file} is from a release that served every machine, and this name server would \
+         refuse all but its own; {TRUSTED_NETWORKS_ADVICE}"
+    )]
+    NoTrustedNetworks { file: PathBuf },
+}
+
+impl NamesrvError {
+    /// The process's exit code.
+    pub fn exit_code(&self) -> i32 {
+        match self {
+            Self::NoCredentials { .. } | Self::NoTrustedNetworks { .. } => EXIT_CONFIGURATION,
+            Self::Listen { .. } | Self::Tls(_) | Self::Kv(_) => 1,
+        }
+    }
+}
+
+/// What a hosted name server takes from its broker.
+pub struct HostingBroker<'a> {
+    /// Where the groups are remembered, if not beside the key-value settings.
+    pub directory: Option<&'a Path>,
+    pub trusted: Arc<TrustedNetworks>,
+    /// Whether the broker gives its clients a loopback address, so that other machines have no use for its routes.
+    pub is_local: bool,
 }
 
 /// A running name server. Dropping it stops it at once.
@@ -68,29 +103,34 @@ impl NameServer {
         config: NamesrvConfig,
         config_file: Option<PathBuf>,
     ) -> Result<NameServer, NamesrvError> {
-        let groups_file = KnownGroups::path(&config);
-        Self::listen(RealDisk::new(), config, config_file, groups_file).await
+        Self::listen(RealDisk::new(), config, config_file, None).await
     }
 
-    /// Starts inside another program, on its disk. It remembers the groups in `directory`, if one is given.
+    /// Starts inside another program, on its disk.
     pub async fn start_hosted<D: Disk>(
         disk: D,
         config: NamesrvConfig,
-        directory: Option<&Path>,
+        broker: Option<HostingBroker<'_>>,
     ) -> Result<NameServer, NamesrvError> {
-        let groups_file =
-            directory.map_or_else(|| KnownGroups::path(&config), |it| it.join(HOSTED_GROUPS_FILE));
-        Self::listen(disk, config, None, groups_file).await
+        Self::listen(disk, config, None, broker).await
     }
 
     async fn listen<D: Disk>(
         disk: D,
         config: NamesrvConfig,
         config_file: Option<PathBuf>,
-        groups_file: PathBuf,
+        broker: Option<HostingBroker<'_>>,
     ) -> Result<NameServer, NamesrvError> {
+        let HostingBroker { directory, trusted, is_local } = broker.unwrap_or_else(|| {
+            let trusted = TrustedNetworks::new(config.trusted_networks.clone());
+            HostingBroker { directory: None, trusted, is_local: false }
+        });
+        let groups_file =
+            directory.map_or_else(|| KnownGroups::path(&config), |it| it.join(HOSTED_GROUPS_FILE));
         let kv = KvConfig::load(&disk, &config.kv_config_path)?;
-        let known = KnownGroups::load(&disk, &groups_file);
+        let mut known = KnownGroups::load(&disk, &groups_file);
+        check_known_groups(&config, &known, &groups_file, is_local)?;
+        known.was_open_to_all = false;
         let address = SocketAddr::new(config.bind_address, config.listen_port);
         let tls = config.tls_rules();
         let port = Port::for_remoting(tls.clone())?;
@@ -102,12 +142,11 @@ impl NameServer {
             ..ServerOptions::default()
         };
         let period = Duration::from_millis(config.scan_not_active_broker_interval_ms);
-        let authorizer = auth::authorizer(&config);
         let credentials =
             config.inner_client_authentication_credentials.clone().map(|it| Arc::new(it.signing));
         let security = Security { credentials, tls: Dialer::of_settings(tls)? };
         let brokers = RemotingClient::secured(ClientOptions::default(), security, None);
-        let state = Arc::new(Mutex::new(Service::new(config, kv, known, 0)));
+        let state = Arc::new(Mutex::new(Service::new(config.clone(), kv, known, 0)));
         let shared = Arc::new(Shared {
             service: Arc::clone(&state),
             started: Instant::now(),
@@ -115,14 +154,11 @@ impl NameServer {
             disk,
             config_file,
             groups_file,
-            brokers: brokers.clone(),
+            guard: Guard::new(&config, trusted, Arc::clone(&state), brokers.clone()),
+            brokers,
         });
         let scan = tokio::spawn(scan(Arc::downgrade(&shared), period)).abort_handle();
-        let handler: Arc<dyn RequestHandler> = match authorizer.authenticates() {
-            true => Arc::new(AuthorizingHandler::new(authorizer, shared, brokers)),
-            false => shared,
-        };
-        let server = RemotingServer::bind(address, handler, options).await;
+        let server = RemotingServer::bind(address, Arc::new(Handler(shared)), options).await;
         let server = server.map_err(|source| {
             scan.abort();
             NamesrvError::Listen { address, source }
@@ -158,6 +194,30 @@ impl Drop for NameServer {
     }
 }
 
+/// Refuses to start a name server that would turn away the brokers or clients that it had before.
+fn check_known_groups(
+    config: &NamesrvConfig,
+    known: &KnownGroups,
+    file: &Path,
+    is_local: bool,
+) -> Result<(), NamesrvError> {
+    if config.inner_client_authentication_credentials.is_none()
+        && let Some(group) = known.checking_accounts()
+    {
+        return Err(NamesrvError::NoCredentials { group: group.to_owned(), file: file.to_owned() });
+    }
+    // The file has no addresses, so any machine that reaches the port may have been a client.
+    let may_have_served_others =
+        known.was_open_to_all && !is_local && !config.bind_address.to_canonical().is_loopback();
+    if may_have_served_others
+        && !config.authentication_enabled
+        && config.trusted_networks.is_empty()
+    {
+        return Err(NamesrvError::NoTrustedNetworks { file: file.to_owned() });
+    }
+    Ok(())
+}
+
 async fn scan<D: Disk>(shared: Weak<Shared<D>>, period: Duration) {
     let mut ticks = tokio::time::interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -186,7 +246,8 @@ struct Shared<D> {
     disk: D,
     config_file: Option<PathBuf>,
     groups_file: PathBuf,
-    /// Client for relayed controller requests, access checks and audit records. Connects lazily.
+    guard: Guard,
+    /// Client for relayed controller requests and audit records. Connects lazily.
     brokers: RemotingClient,
 }
 
@@ -263,14 +324,33 @@ fn rewrite<D: Disk>(disk: &D, path: &Path, lines: &[(String, String)]) -> std::i
     replace_file(disk, path, &lines.iter().fold(text, set))
 }
 
-impl<D: Disk> Brokers for Shared<D> {
-    fn authorizing_brokers(&self, command: &RemotingCommand) -> Vec<String> {
-        auth::authorizing_brokers(&self.service.lock(), command)
+struct Handler<D>(Arc<Shared<D>>);
+
+impl<D: Disk> RequestHandler for Handler<D> {
+    fn handle(&self, request: Request) {
+        let from = request.connection.peer_addr().ip();
+        if let Some(verdict) = self.0.guard.check(&request.command, from) {
+            return self.0.serve(request, verdict);
+        }
+        let shared = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            let verdict = shared.guard.ask_brokers(&request.command, from).await;
+            shared.serve(request, verdict);
+        });
+    }
+
+    fn connection_closed(&self, connection: &Arc<Connection>) {
+        self.0.stock_clients.lock().remove(&connection.id());
+        self.0.service.lock().connection_closed(connection.id());
     }
 }
 
-impl<D: Disk> RequestHandler for Shared<D> {
-    fn handle(&self, request: Request) {
+impl<D: Disk> Shared<D> {
+    fn serve(&self, request: Request, verdict: Verdict) {
+        let admission = match verdict {
+            Ok(admission) => admission,
+            Err(refusal) => return request.responder.respond(refusal.into_response()),
+        };
         if let Err(limit) = raftmq_net::request_limits::check(&request.command) {
             return request.responder.respond_error(response::INVALID_PARAMETER, limit.to_string());
         }
@@ -303,8 +383,19 @@ impl<D: Disk> RequestHandler for Shared<D> {
         if is_cut_off {
             response.ext_fields.insert(liveness::IS_CUT_OFF, true);
         }
+        match code {
+            request::REGISTER_BROKER => {
+                service.note_admission(request.connection.id(), admission);
+            }
+            request::GET_NAMESRV_CONFIG => {
+                let refused = self.guard.trusted.refused_lately();
+                let refused = Vec::from_iter(refused.iter().map(ToString::to_string)).join(",");
+                response.ext_fields.insert(REFUSED_ADDRESSES, refused.as_str());
+            }
+            _ => {}
+        }
         if let Some(change) = changed {
-            let note = change.note(&request, service.has_checked(code));
+            let note = change.note(&request, admission == Admission::Account);
             let leaders = service.table.leaders().map(str::to_owned).collect();
             tokio::spawn(record::record(self.brokers.clone(), leaders, note));
         }
@@ -324,10 +415,5 @@ impl<D: Disk> RequestHandler for Shared<D> {
             };
             request.responder.respond(response);
         });
-    }
-
-    fn connection_closed(&self, connection: &Arc<Connection>) {
-        self.stock_clients.lock().remove(&connection.id());
-        self.service.lock().connection_closed(connection.id());
     }
 }

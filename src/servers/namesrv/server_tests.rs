@@ -25,13 +25,13 @@ use super::service::RAFT_TERM;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Fixture {
-    server: NameServer,
-    addr: String,
-    directory: tempfile::TempDir,
+pub(super) struct Fixture {
+    pub server: NameServer,
+    pub addr: String,
+    pub directory: tempfile::TempDir,
 }
 
-async fn start(lines: &str) -> Fixture {
+pub(super) async fn start(lines: &str) -> Fixture {
     let directory = tempfile::tempdir().unwrap();
     start_in(directory, lines).await
 }
@@ -51,15 +51,19 @@ async fn start_in(directory: tempfile::TempDir, lines: &str) -> Fixture {
     Fixture { server, addr, directory }
 }
 
-fn client() -> RemotingClient {
+pub(super) fn client() -> RemotingClient {
     RemotingClient::new(ClientOptions::default(), None)
 }
 
-async fn ask(client: &RemotingClient, addr: &str, command: RemotingCommand) -> RemotingCommand {
+pub(super) async fn ask(
+    client: &RemotingClient,
+    addr: &str,
+    command: RemotingCommand,
+) -> RemotingCommand {
     client.invoke(addr, command, TIMEOUT).await.unwrap()
 }
 
-fn registration(address: &str, id: i64, term: i64, topics: &[&str]) -> RemotingCommand {
+pub(super) fn registration(address: &str, id: i64, term: i64, topics: &[&str]) -> RemotingCommand {
     let mut body = RegisterBrokerBody::default();
     let wrapper = &mut body.topic_config_serialize_wrapper;
     wrapper.data_version.counter = 1;
@@ -75,7 +79,7 @@ fn registration(address: &str, id: i64, term: i64, topics: &[&str]) -> RemotingC
         .with_body(body.encode())
 }
 
-fn route_of(topic: &str) -> RemotingCommand {
+pub(super) fn route_of(topic: &str) -> RemotingCommand {
     RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic)
 }
 

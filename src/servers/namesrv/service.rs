@@ -3,6 +3,8 @@
 //! Invariant: every request gets exactly one response. Changes that must be persisted are returned with the response,
 //! which is sent only after they are stored.
 
+use std::collections::BTreeSet;
+
 use raft_log::History;
 use raftmq_config::NamesrvConfig;
 use raftmq_net::remoting::{FieldError, RemotingCommand};
@@ -23,6 +25,7 @@ use raftmq_protocol::names;
 use raftmq_protocol::route::MASTER_ID;
 use tracing::{info, warn};
 
+use super::auth::{Admission, CREDENTIALS_LINE};
 use super::exited_brokers::ExitedBrokers;
 use super::histories::{Histories, HistoryClaim};
 use super::known_groups::{KnownGroup, KnownGroups, Standing};
@@ -35,6 +38,8 @@ use super::static_topics::ListedMappings;
 
 /// The field of a registration that carries the Raft term.
 pub const RAFT_TERM: &str = "raftTerm";
+/// The shortest time between two log lines about refused groups with accounts. Brokers try again every second.
+const REPEAT_LOG_MS: i64 = 60_000;
 
 /// Why a request is refused.
 #[derive(Debug, thiserror::Error)]
@@ -99,6 +104,10 @@ pub struct Service {
     pub(super) known: KnownGroups,
     /// Whether a registration has changed `known` since it was last stored.
     has_unsaved_groups: bool,
+    /// The open connections whose last registration was admitted only by its address.
+    unsigned: BTreeSet<ConnectionId>,
+    /// When the refusal of a group with accounts was last logged.
+    refusal_logged_ms: Option<i64>,
     pub(super) ended: ExitedBrokers,
     /// The time of the last request or scan.
     now_ms: i64,
@@ -121,6 +130,8 @@ impl Service {
             histories: Histories::remembered(&known, now_ms),
             known,
             has_unsaved_groups: false,
+            unsigned: BTreeSet::new(),
+            refusal_logged_ms: None,
             ended: ExitedBrokers::default(),
             now_ms,
             was_cut_off: false,
@@ -156,8 +167,52 @@ impl Service {
         answer
     }
 
+    /// Returns whether a registered or remembered group checks accounts.
+    pub(super) fn knows_accounts(&self) -> bool {
+        self.known.checking_accounts().is_some()
+            || self.table.groups.values().any(|group| group.checks_accounts)
+    }
+
+    /// Records why a registration was admitted. Once a group with accounts is known, brokers that did not sign leave
+    /// the routes at once: they choose their own heartbeat timeout, so they might never expire.
+    pub(super) fn note_admission(&mut self, connection: ConnectionId, admission: Admission) {
+        match admission {
+            Admission::Address => self.unsigned.insert(connection),
+            Admission::Account | Admission::Whitelist => self.unsigned.remove(&connection),
+        };
+        if !self.unsigned.is_empty() && self.knows_accounts() {
+            for connection in std::mem::take(&mut self.unsigned) {
+                let departures = self.table.connection_closed(connection);
+                log_departures("it has not signed, and a group has accounts", &departures);
+            }
+        }
+    }
+
+    /// Refuses a broker with accounts if this name server cannot tell it from a stranger.
+    fn refuse_unchecked_accounts(
+        &mut self,
+        command: &RemotingCommand,
+    ) -> std::result::Result<(), RequestError> {
+        if command.ext_fields.get(HAS_ACCOUNTS).is_none()
+            || self.config.inner_client_authentication_credentials.is_some()
+        {
+            return Ok(());
+        }
+        let remark = format!(
+            "this name server cannot check who registers for a group with accounts: add this line to its config \
+             file, as in the brokers' files, and restart it: {CREDENTIALS_LINE}"
+        );
+        if self.refusal_logged_ms.is_none_or(|at_ms| self.now_ms - at_ms >= REPEAT_LOG_MS) {
+            self.refusal_logged_ms = Some(self.now_ms);
+            let broker_name = command.ext_fields.get("brokerName");
+            warn!(broker_name, reason = %remark, "a broker with accounts is refused");
+        }
+        Err(RequestError::new(response::NO_PERMISSION, remark))
+    }
+
     /// Removes the brokers that registered on a closed connection.
     pub fn connection_closed(&mut self, connection: ConnectionId) {
+        self.unsigned.remove(&connection);
         self.histories.connection_closed(connection);
         let departures = self.table.connection_closed(connection);
         log_departures("connection closed", &departures);
@@ -195,6 +250,7 @@ impl Service {
         connection: ConnectionId,
         command: &RemotingCommand,
     ) -> Result {
+        self.refuse_unchecked_accounts(command)?;
         let fields = &command.ext_fields;
         let crc32 = fields.get_i32("bodyCrc32")?.unwrap_or(0);
         let actual = (crc32fast::hash(&command.body) & 0x7fff_ffff).cast_signed();
@@ -277,6 +333,9 @@ impl Service {
                     self.table.set_serves_gateways(&name, fields.get(SERVES_GATEWAYS).is_some());
                     self.table.set_mappings(&name, mappings);
                     let has_accounts = fields.get(HAS_ACCOUNTS).map(|it| it == "true");
+                    if let Some(group) = self.table.groups.get_mut(&name) {
+                        group.checks_accounts = has_accounts.is_some();
+                    }
                     self.has_unsaved_groups |=
                         self.known.update(&name, |it| it.has_accounts = has_accounts);
                 }

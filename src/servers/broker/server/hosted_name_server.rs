@@ -3,12 +3,12 @@
 //! Invariant: a name server at which no broker registers takes no connection, so that clients ask another one.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 
 use raft_log::{Disk, GroupMembers};
 use raftmq_config::{BrokerConfig, NamesrvConfig};
-use raftmq_namesrv::{NameServer, NamesrvError, copy_key_values};
+use raftmq_namesrv::{HostingBroker, NameServer, NamesrvError, copy_key_values};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_protocol::hosted::HostedNameServers;
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, sleep};
@@ -23,17 +23,14 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 pub(super) async fn start<D: Disk>(
     disk: D,
     member: &Arc<Member>,
+    trusted: &Arc<TrustedNetworks>,
 ) -> Result<Option<JoinHandle<()>>, BrokerError> {
     let Some(config) = member.config.name_server.as_deref().cloned() else { return Ok(None) };
     let mut server = None;
     if is_wanted(member) {
-        let opened = open(&disk, member, &config).await.map_err(|error| BrokerError::System {
-            action: "host a name server (namesrvListenPort)".to_owned(),
-            source: io::Error::other(error),
-        });
-        server = Some(opened?);
+        server = Some(open(&disk, member, &config, trusted).await?);
     }
-    Ok(Some(tokio::spawn(keep(disk, Arc::clone(member), config, server))))
+    Ok(Some(tokio::spawn(keep(disk, Arc::clone(member), config, Arc::clone(trusted), server))))
 }
 
 fn is_wanted(member: &Member) -> bool {
@@ -44,11 +41,12 @@ async fn keep<D: Disk>(
     disk: D,
     member: Arc<Member>,
     config: NamesrvConfig,
+    trusted: Arc<TrustedNetworks>,
     mut server: Option<NameServer>,
 ) {
     loop {
         if server.is_none() && is_wanted(&member) {
-            match open(&disk, &member, &config).await {
+            match open(&disk, &member, &config, &trusted).await {
                 Ok(opened) => server = Some(opened),
                 Err(error) => {
                     tracing::error!(%error, "the hosted name server does not start, and is tried again");
@@ -75,6 +73,7 @@ async fn open<D: Disk>(
     disk: &D,
     member: &Member,
     config: &NamesrvConfig,
+    trusted: &Arc<TrustedNetworks>,
 ) -> Result<NameServer, NamesrvError> {
     if member.config.raft_joins_group {
         copy_key_values(disk, config, &member.client, &member.registrar.addresses()).await?;
@@ -82,8 +81,12 @@ async fn open<D: Disk>(
     // A home directory may be shared with other clusters, whose groups would count as missing.
     let root = &member.config.store_path_root_dir;
     let home = config.kv_config_path.ancestors().nth(2);
-    let apart = (root.parent() != home).then_some(root.as_path());
-    NameServer::start_hosted(disk.clone(), config.clone(), apart).await
+    let broker = HostingBroker {
+        directory: (root.parent() != home).then_some(root.as_path()),
+        trusted: Arc::clone(trusted),
+        is_local: member.identity.address.ip().is_loopback(),
+    };
+    NameServer::start_hosted(disk.clone(), config.clone(), Some(broker)).await
 }
 
 /// The file's address of a member overrides the log's, as for a member that was moved.

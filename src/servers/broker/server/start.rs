@@ -115,13 +115,14 @@ pub async fn start<H: Host>(
     let admission = port.server.admission();
     let early = EarlyState { waiters, inboxes, backends, agreement, admission };
     let parts = Arc::new(Parts::new(host, member, early));
-    let name_server = match hosted_name_server::start(host.disk(), &parts.member).await {
-        Ok(task) => task,
-        Err(error) => {
-            parts.member.replica.shutdown().await;
-            return Err(error);
-        }
-    };
+    let name_server =
+        match hosted_name_server::start(host.disk(), &parts.member, &Arc::default()).await {
+            Ok(task) => task,
+            Err(error) => {
+                parts.member.replica.shutdown().await;
+                return Err(error);
+            }
+        };
     let server = port.serve(&parts);
     side_ports.export_metrics(&parts);
 

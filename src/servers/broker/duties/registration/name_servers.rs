@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use futures_util::future::{join_all, join3};
 use raftmq_net::remoting::RemotingClient;
-use raftmq_protocol::code::request;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::liveness::{HEARTBEAT_PERIOD, IS_UNKNOWN};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, broadcast};
@@ -92,7 +92,10 @@ async fn send_heartbeats(
             *is_answered = answer.is_ok();
         }
         answer.iter().for_each(|answer| member.registrar.learn_hosted(address, answer));
-        if answer.is_ok_and(|answer| answer.ext_fields.get(IS_UNKNOWN).is_some()) {
+        // After a refused heartbeat, the failed registration logs the reason.
+        if answer.is_ok_and(|answer| {
+            answer.code == response::NO_PERMISSION || answer.ext_fields.get(IS_UNKNOWN).is_some()
+        }) {
             forgotten.notify_waiters();
         }
     }

@@ -281,7 +281,7 @@ async fn register(
     if has_gateway_port(&member.config) {
         fields.insert(SERVES_GATEWAYS, true);
     }
-    if member.config.authentication_enabled && member.serving() {
+    if member.config.authentication_enabled {
         fields.insert(HAS_ACCOUNTS, member.accounts().changes() > 0);
     }
     let aliases = aliases::addresses(member);
