@@ -1,13 +1,14 @@
 //! Authenticates and authorizes gRPC calls.
 //!
 //! The front end stores no accounts. A broker verifies a call's signature, and checks the permissions that the
-//! equivalent remoting request needs.
+//! equivalent remoting request needs. Clients sign a timestamp with one-second resolution, so one cached approval
+//! covers many calls.
 //!
-//! Invariant: a call is admitted only if a broker approved it at most [`APPROVAL_TTL`] ago. Clients sign a timestamp
-//! with one-second resolution, so one cached approval covers many calls.
+//! Invariant: a call is admitted only if a broker with accounts approved it at most [`APPROVAL_TTL`] ago, or if it
+//! comes from a trusted address. Then it never reaches a group with accounts under the servers' signature.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -16,7 +17,9 @@ use raftmq_client::{Answer, Ask, ClientError};
 use raftmq_net::access_question;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
-use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::front_end::{
+    ACCOUNTS_ELSEWHERE, CLIENT_ADDRESS, GRPC_METHOD, IS_OPEN, USER, USER_ADDRESS,
+};
 use raftmq_protocol::json_limits::TEXT_BYTES_MAX;
 use tokio::time::Instant;
 
@@ -57,7 +60,8 @@ enum AccessAction {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct ApprovalKey {
     signed: CallSignature,
-    from: IpAddr,
+    /// The port is zero unless the action is `User`, so that the broker hears once of each connection.
+    from: SocketAddr,
     about: AccessAction,
 }
 
@@ -66,17 +70,17 @@ struct ApprovalKey {
 pub struct ClientIdentity {
     /// Whose quotas the request counts against: the user, or the client's address if authentication is off.
     client: String,
-    /// The user's address. Set if the broker must check the user's permissions on the messages that the request
-    /// touches.
-    user_address: Option<IpAddr>,
+    /// The user and its address. Set if a broker with accounts must check the user's permissions on the messages that
+    /// the request touches. The name of a client that has not signed is empty, which such a broker refuses.
+    user: Option<(String, IpAddr)>,
 }
 
 impl ClientIdentity {
     /// Adds the client's identity to a request.
     pub fn attach_to(&self, ask: Ask) -> Ask {
         let ask = ask.with(ASKED_BY, &self.client);
-        match self.user_address {
-            Some(address) => ask.with(USER, &self.client).with(USER_ADDRESS, address),
+        match &self.user {
+            Some((user, address)) => ask.with(USER, user).with(USER_ADDRESS, address),
             None => ask,
         }
     }
@@ -104,9 +108,27 @@ impl CallSignature {
         }
         signed
     }
+
+    fn is_given(&self) -> bool {
+        !self.user.is_empty() && !self.signature.is_empty()
+    }
+}
+
+/// Returns whether a status refuses the caller, as opposed to reporting that no broker could decide.
+pub(super) fn is_denial(status: &Status) -> bool {
+    matches!(status.code(), Code::Unauthorized | Code::Forbidden)
 }
 
 impl AccessAction {
+    fn topic(&self) -> Option<&str> {
+        match self {
+            AccessAction::User | AccessAction::Group(_) => None,
+            AccessAction::Send(topic)
+            | AccessAction::Consume { topic, .. }
+            | AccessAction::Route(topic) => Some(topic),
+        }
+    }
+
     /// Returns a remoting request that needs the same permissions.
     fn to_remoting(&self) -> RemotingCommand {
         match self {
@@ -155,24 +177,31 @@ impl FrontEnd {
             );
             return Err(Status::new(Code::BadRequest, text));
         }
-        self.authorize(call, || AccessAction::User).await?;
-        if self.signatures.are_required && !id.is_empty() && !self.clients.claim(id, user) {
-            return Err(Status::new(
-                Code::Forbidden,
-                format!("a client of another user has the id {id}"),
-            ));
+        // Where only some groups have accounts, a client without one must not take over the stream of a user's client.
+        let has_owner = || self.open_groups.any_checks_accounts() && self.clients.is_claimed(id);
+        if self.needs_no_account(call, None).await? && !has_owner() {
+            return Ok(());
         }
-        Ok(())
+        self.approve(call, AccessAction::User).await?;
+        self.claim_id(call)
+    }
+
+    fn claim_id(&self, call: &Call) -> Result<(), Status> {
+        let id = &call.client_id;
+        if id.is_empty() || self.clients.claim(id, &call.signed.user) {
+            return Ok(());
+        }
+        Err(Status::new(Code::Forbidden, format!("a client of another user has the id {id}")))
     }
 
     /// Checks that the caller may join a consumer group.
     pub(super) async fn may_join(&self, call: &Call, group: &str) -> Result<(), Status> {
-        self.authorize(call, || AccessAction::Group(group.to_owned())).await
+        self.authorize(call, None, || AccessAction::Group(group.to_owned())).await
     }
 
     /// Checks that the caller may send to a topic.
     pub(super) async fn may_send(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.authorize(call, || AccessAction::Send(topic.to_owned())).await
+        self.authorize(call, Some(topic), || AccessAction::Send(topic.to_owned())).await
     }
 
     /// Checks that the caller may consume a topic as a member of a group.
@@ -183,12 +212,12 @@ impl FrontEnd {
         topic: &str,
     ) -> Result<(), Status> {
         let about = || AccessAction::Consume { group: group.to_owned(), topic: topic.to_owned() };
-        self.authorize(call, about).await
+        self.authorize(call, Some(topic), about).await
     }
 
     /// Checks that the caller may query a topic's route.
     pub(super) async fn may_query_route(&self, call: &Call, topic: &str) -> Result<(), Status> {
-        self.authorize(call, || AccessAction::Route(topic.to_owned())).await
+        self.authorize(call, Some(topic), || AccessAction::Route(topic.to_owned())).await
     }
 
     /// Returns the client identity to attach to this call's broker requests.
@@ -197,37 +226,94 @@ impl FrontEnd {
         let (user, address) = (&call.signed.user, call.peer.ip());
         // Brokers have no account for the cluster's internal user.
         let is_own = own.as_ref().is_some_and(|own| own.access_key == *user);
+        let is_user = *are_required
+            || (own.is_some() && call.signed.is_given() && self.open_groups.any_checks_accounts());
+        // A name that nobody has verified is attached too: it can only take away from the front end's own rights.
+        let names_user = (*are_required || own.is_some()) && !is_own;
         ClientIdentity {
-            client: if *are_required { user.clone() } else { address.to_string() },
-            user_address: (*are_required && !is_own).then_some(address),
+            client: if is_user { user.clone() } else { address.to_string() },
+            user: names_user.then(|| (user.clone(), address)),
         }
     }
 
-    async fn authorize(&self, call: &Call, about: impl Fn() -> AccessAction) -> Result<(), Status> {
-        if !self.signatures.are_required {
+    /// Checks an action, which concerns `topic` if it has one.
+    async fn authorize(
+        &self,
+        call: &Call,
+        topic: Option<&str>,
+        about: impl Fn() -> AccessAction,
+    ) -> Result<(), Status> {
+        if self.needs_no_account(call, topic).await? {
             return Ok(());
         }
-        if call.signed.user.is_empty() || call.signed.signature.is_empty() {
+        self.approve(call, about()).await?;
+        // Otherwise `identify` has claimed the id.
+        if self.signatures.are_required { Ok(()) } else { self.claim_id(call) }
+    }
+
+    /// Returns whether the client's address admits a call. Fails if no account can admit it either.
+    async fn needs_no_account(&self, call: &Call, topic: Option<&str>) -> Result<bool, Status> {
+        if self.signatures.are_required {
+            return Ok(false);
+        }
+        if self.signatures.own.is_none() {
+            // Groups with accounts refuse the unsigned requests of this front end.
+            return self.check_address(call).map(|()| true);
+        }
+        if !call.signed.is_given() {
+            self.check_address(call)?;
+        } else if !self.options.trusted.trusts(call.peer.ip()) {
+            return Ok(false);
+        }
+        // Boxed, so that the future of a call stays small where signatures are required, or never checked.
+        Ok(Box::pin(self.is_open(topic)).await?)
+    }
+
+    fn check_address(&self, call: &Call) -> Result<(), Status> {
+        let checked = self.options.trusted.check(call.peer.ip());
+        checked.map_err(|untrusted| Status::new(Code::Forbidden, untrusted.to_string()))
+    }
+
+    /// Checks a call's signature and its user's permissions.
+    async fn approve(&self, call: &Call, about: AccessAction) -> Result<(), Status> {
+        if !call.signed.is_given() {
             let remark = "the call is not signed: give the client an access key and a secret key";
             return Err(Status::new(Code::Unauthorized, remark));
         }
-        let key = ApprovalKey { signed: call.signed.clone(), from: call.peer.ip(), about: about() };
+        let port = if about == AccessAction::User { call.peer.port() } else { 0 };
+        let key =
+            ApprovalKey { signed: call.signed.clone(), from: (call.peer.ip(), port).into(), about };
         if self.approvals.has(&key) {
             return Ok(());
         }
         // Boxed, so that the rare cache miss does not enlarge the future of every call.
-        Box::pin(self.request_approval(key)).await
+        Box::pin(self.request_approval(call, key)).await
     }
 
-    async fn request_approval(&self, key: ApprovalKey) -> Result<(), Status> {
-        let CallSignature { user, text, signature } = &key.signed;
+    async fn request_approval(&self, call: &Call, key: ApprovalKey) -> Result<(), Status> {
+        let (CallSignature { user, text, signature }, from) = (&key.signed, key.from.ip());
         let ask = Ask::new(request::CHECK_ACCESS)
-            .with("address", key.from)
+            .with("address", from)
             .with("user", user)
             .with("signedText", text)
             .with("signature", signature)
-            .with_body(access_question::about(&key.about.to_remoting(), key.from).body);
-        let answer = self.request_access_check(&ask).await?;
+            .with(GRPC_METHOD, call.method)
+            .with(CLIENT_ADDRESS, call.peer)
+            .with_body(access_question::about(&key.about.to_remoting(), from).body);
+        let answer = match self.request_access_check(&ask).await? {
+            Checked::WithAccounts(answer) => answer,
+            Checked::Openly(answer) if self.signatures.are_required => {
+                self.check_address(call)?;
+                answer
+            }
+            Checked::Openly(_) => {
+                self.check_address(call)?;
+                // Accounts were switched off a moment ago, or the groups that have them are away.
+                self.ask_all_groups().await;
+                let absent = || ClientError::NoLeader("a group with accounts".to_owned()).into();
+                return self.is_open(key.about.topic()).await?.then_some(()).ok_or_else(absent);
+            }
+        };
         match answer.code() {
             response::SUCCESS => {
                 self.approvals.add(key);
@@ -246,13 +332,12 @@ impl FrontEnd {
     }
 
     /// Sends an access check to this front end's own broker, unless that is in a new group, or else to the first broker
-    /// that enforces authentication. Anyone can create users on a broker without authentication, so its response counts
-    /// only if no broker enforces it.
-    async fn request_access_check(&self, ask: &Ask) -> Result<Answer, ClientError> {
+    /// that enforces authentication.
+    async fn request_access_check(&self, ask: &Ask) -> Result<Checked, ClientError> {
         if let Some(own) = &self.signatures.checked_by {
             let answer = self.cluster.ask_broker(own, ask).await?;
             if answer.text(ACCOUNTS_ELSEWHERE).is_none() {
-                return Ok(answer);
+                return Ok(Checked::WithAccounts(answer));
             }
         }
         let (mut open, mut failure) = (None, None);
@@ -262,17 +347,24 @@ impl FrontEnd {
                 Ok(answer) if answer.code() == response::SERVICE_NOT_AVAILABLE => {
                     failure = Some(answer.refusal());
                 }
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => return Ok(Checked::WithAccounts(answer)),
                 Err(error) => failure = Some(error),
             }
         }
         match (open, failure) {
-            (Some(answer), None) => Ok(answer),
+            (Some(answer), None) => Ok(Checked::Openly(answer)),
             (_, failure) => {
                 Err(failure.unwrap_or_else(|| ClientError::NoLeader("any broker".to_owned())))
             }
         }
     }
+}
+
+/// A broker's response to an access check.
+enum Checked {
+    WithAccounts(Answer),
+    /// No broker enforces authentication. Anyone can create users on such a broker, so its response proves nothing.
+    Openly(Answer),
 }
 
 #[cfg(test)]
@@ -299,11 +391,11 @@ mod tests {
         let approvals = ApprovalCache::default();
         let key = |topic: &str| {
             let about = AccessAction::Send(topic.to_owned());
-            ApprovalKey { signed: CallSignature::default(), from: [10, 0, 0, 1].into(), about }
+            ApprovalKey { signed: CallSignature::default(), from: ([10, 0, 0, 1], 0).into(), about }
         };
         approvals.add(key("a"));
         assert!(approvals.has(&key("a")) && !approvals.has(&key("b")));
-        assert!(!approvals.has(&ApprovalKey { from: [10, 0, 0, 2].into(), ..key("a") }));
+        assert!(!approvals.has(&ApprovalKey { from: ([10, 0, 0, 2], 0).into(), ..key("a") }));
         tokio::time::advance(APPROVAL_TTL).await;
         assert!(!approvals.has(&key("a")));
     }

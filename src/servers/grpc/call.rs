@@ -27,6 +27,8 @@ const GROUP_BYTES_MAX: usize = 120;
 /// A call's headers.
 #[derive(Debug, Clone)]
 pub struct Call {
+    /// The name of the method.
+    pub method: &'static str,
     /// The id that the client chose for itself; empty if it sent none.
     pub client_id: String,
     /// Whether this is the Node.js client, which supports fewer settings.
@@ -46,13 +48,19 @@ pub struct Call {
 
 impl Call {
     /// Reads the headers of a call.
-    pub fn read(headers: &HeaderMap, authority: Option<&str>, peer: SocketAddr) -> Call {
+    pub fn read(
+        method: &'static str,
+        headers: &HeaderMap,
+        authority: Option<&str>,
+        peer: SocketAddr,
+    ) -> Call {
         // A call has few headers, so a scan is cheaper than normalizing and hashing the name.
         let text = |name: &str| headers.iter().find(|(it, _)| it.as_str() == name)?.1.to_str().ok();
         let language = text("x-mq-language").unwrap_or_default();
         let timeout = text("grpc-timeout").and_then(timeout).unwrap_or(TIMEOUT_DEFAULT);
         let timeout = timeout.min(TIMEOUT_MAX);
         Call {
+            method,
             client_id: text("x-mq-client-id").unwrap_or_default().to_owned(),
             is_node: matches!(language, "HTTP" | "NODE_JS"),
             language: match language {
@@ -200,7 +208,7 @@ mod tests {
         let pairs = headers.iter().map(|(name, value)| {
             (http::HeaderName::from_static(name), http::HeaderValue::from_static(value))
         });
-        Call::read(&pairs.collect(), authority, "127.0.0.1:1".parse().unwrap())
+        Call::read("Heartbeat", &pairs.collect(), authority, "127.0.0.1:1".parse().unwrap())
     }
 
     #[test]

@@ -232,6 +232,11 @@ impl Clients {
         true
     }
 
+    /// Returns whether a user owns a client id.
+    pub fn is_claimed(&self, client_id: &str) -> bool {
+        self.table.lock().get(client_id).is_some_and(|known| known.user.is_some())
+    }
+
     /// Updates a client's last-seen time, registering it if needed. A client that fails over from another front end may
     /// begin with any call.
     pub fn heard(&self, client_id: &str) {

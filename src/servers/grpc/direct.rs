@@ -37,9 +37,9 @@ impl FrontEnd {
             let name = HeaderName::try_from(*name).map_err(io::Error::other)?;
             headers.insert(name, HeaderValue::try_from(*value).map_err(io::Error::other)?);
         }
-        let call = Call::read(&headers, None, peer);
         let unknown = || io::Error::other(format!("there is no method {method}"));
         let method = Method::named(method).ok_or_else(unknown)?;
+        let call = Call::read(method.name, &headers, None, peer);
         match (method.name, self.identify(&call).await) {
             ("Telemetry", identified) => {
                 identified.map_err(|status| io::Error::other(status.message))?;

@@ -10,7 +10,7 @@
 //! | [`security`], [`server`], [`service`], [`memory_budget`] | the port, its connections, HTTP/2, and its memory |
 //! | [`methods`], `direct` | the methods by name, and calls without HTTP/2 for the simulation |
 //! | [`limits`] | how large each request and its lists may be |
-//! | [`access`] | whether a client may do what it asks for |
+//! | [`access`], [`open_groups`] | whether a client may do what it asks for, and where it needs no account |
 //! | [`call`], [`clients`], [`telemetry`], [`settings`] | who calls, and what is agreed with each client |
 //! | [`registration`] | tells brokers who the clients are |
 //! | [`route`], [`member_endpoints`] | routes, and the endpoints in them |
@@ -28,6 +28,8 @@
 )]
 
 mod access;
+#[cfg(test)]
+mod access_tests;
 mod call;
 mod clients;
 mod consume;
@@ -39,6 +41,7 @@ mod member_endpoints;
 mod memory_budget;
 mod message;
 mod methods;
+mod open_groups;
 mod produce;
 #[cfg(not(madsim))]
 mod proxy;
@@ -79,6 +82,7 @@ use raftmq_client::{ClientError, FrontEndClient};
 use raftmq_protocol::credentials::Credentials;
 
 use raftmq_net::tls::Dialer;
+use raftmq_net::trusted_networks::TrustedNetworks;
 
 /// Interval between sweeps for timed-out clients.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
@@ -94,17 +98,27 @@ pub struct Options {
     pub body_bytes_max: usize,
     /// Maximum number of connections. Further connections wait to be accepted.
     pub connections_max: usize,
+    /// The addresses from which clients without an account are served.
+    pub trusted: Arc<TrustedNetworks>,
 }
 
 /// Request signing settings, for clients and for the front end itself. Signing is off by default.
 #[derive(Debug, Clone, Default)]
 pub struct Signatures {
-    /// Whether clients have to sign their calls.
+    /// Whether clients have to sign all calls. Otherwise they have to sign those that reach a group with accounts.
     pub are_required: bool,
     /// The broker that verifies client signatures; any broker if unset.
     pub checked_by: Option<String>,
     /// The credentials that sign this front end's requests to brokers and name servers.
     pub own: Option<Credentials>,
+}
+
+impl Signatures {
+    /// Returns whether the front end must find out which broker groups check accounts. It signs as a super user, so it
+    /// would otherwise take a client without an account into them.
+    fn depend_on_group(&self) -> bool {
+        !self.are_required && self.own.is_some()
+    }
 }
 
 /// The gRPC front end's state, shared by all calls.
@@ -118,6 +132,7 @@ pub struct FrontEnd {
     #[cfg(not(madsim))]
     memory_budget: Arc<memory_budget::MemoryBudget>,
     approvals: access::ApprovalCache,
+    open_groups: open_groups::OpenGroups,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
     #[cfg(not(madsim))]
@@ -158,6 +173,7 @@ impl FrontEnd {
             #[cfg(not(madsim))]
             memory_budget: Arc::default(),
             approvals: access::ApprovalCache::default(),
+            open_groups: open_groups::OpenGroups::default(),
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
             #[cfg(not(madsim))]
@@ -171,6 +187,9 @@ impl FrontEnd {
         tokio::spawn(registration::report_clients(Arc::downgrade(&front_end)));
         tokio::spawn(consume::renew_leases(Arc::downgrade(&front_end)));
         tokio::spawn(consume::notify_lost_subscriptions(Arc::downgrade(&front_end), losses));
+        if front_end.signatures.depend_on_group() {
+            tokio::spawn(open_groups::keep_current(Arc::downgrade(&front_end)));
+        }
         Ok(front_end)
     }
 

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use raftmq_config::{CertificateFiles, ProxyConfig};
 use raftmq_net::remoting::listen_if_free;
 use raftmq_net::spare_port;
+use raftmq_net::trusted_networks::TrustedNetworks;
 
 use crate::{Options, Security, Server, Signatures};
 
@@ -50,6 +51,7 @@ impl Proxy {
                 instance: "grpc-proxy".to_owned(),
                 body_bytes_max: config.max_message_size,
                 connections_max: config.server_connections_max,
+                trusted: TrustedNetworks::new(config.trusted_networks.clone()),
             };
             crate::serve(listener, options, security, std::future::pending::<()>()).await
         };

@@ -193,14 +193,14 @@ pub async fn answer(
     request: Request<Incoming>,
     peer: SocketAddr,
 ) -> Result<Response<Body>, !> {
-    let authority = request.uri().authority().map(http::uri::Authority::as_str);
-    let call = Call::read(request.headers(), authority, peer);
     let Some(method) = request.uri().path().strip_prefix(SERVICE).and_then(Method::named) else {
         return Ok(Failure::unimplemented("this server does not have the method").into_http());
     };
     if request.headers().get(&ENCODING).is_some_and(|encoding| encoding != "identity") {
         return Ok(compression_unsupported());
     }
+    let authority = request.uri().authority().map(http::uri::Authority::as_str);
+    let call = Call::read(method.name, request.headers(), authority, peer);
     let identified = front_end.identify(&call).await;
     // The memory reservation is held until the response is ready.
     let share = Reservation::of(&front_end.memory_budget);

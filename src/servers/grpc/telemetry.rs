@@ -1,21 +1,23 @@
 //! The telemetry stream between a client and this front end. The client sends its settings and receives the effective
 //! ones. The front end sends transaction status checks to producers.
 //!
-//! Invariant: each settings command gets a reply, because the client waits for it. Only Node.js gets more than one.
+//! Invariants: each settings command gets a reply, because the client waits for it. Only Node.js gets more than one.
+//! A stream ends within [`CHECK_PERIOD`] after a broker would refuse its signature.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use prost::Message as _;
-use tokio::time::Duration;
+use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::FrontEnd;
+use super::access::is_denial;
 use super::call::Call;
 use super::clients::OpenStream;
 use super::limits::Method;
 use super::route;
-use super::wire::{Code, Command, Status, TelemetryCommand};
+use super::wire::{Command, Status, TelemetryCommand};
 
 /// Why a telemetry stream failed. Sent to the client as a gRPC status.
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +48,8 @@ struct Session {
     stream: OpenStream,
     /// The pending repeats of the last settings reply.
     repeats: BoxStream<'static, TelemetryCommand>,
+    /// When the client is authenticated again.
+    check_at: Instant,
     has_ended: bool,
 }
 
@@ -69,8 +73,16 @@ impl FrontEnd {
         let id = call.client_id()?;
         let stream = self.clients.connect(id).ok_or(Failure::TooManyClients)?;
         let repeats = stream::empty().boxed();
-        let session =
-            Session { front_end: self, call, commands, stream, repeats, has_ended: false };
+        let check_at = Instant::now() + CHECK_PERIOD;
+        let session = Session {
+            front_end: self,
+            call,
+            commands,
+            stream,
+            repeats,
+            check_at,
+            has_ended: false,
+        };
         Ok(Box::pin(stream::unfold(session, |mut session| async move {
             let next = session.next().await?;
             session.has_ended = next.is_err();
@@ -89,6 +101,14 @@ impl Session {
             tokio::select! {
                 biased;
                 () = self.front_end.stopped() => return None,
+                () = sleep_until(self.check_at), if self.front_end.signatures.own.is_some() => {
+                    self.check_at = Instant::now() + CHECK_PERIOD;
+                    // The stream stays open while no broker answers.
+                    let checked = timeout(CHECK_TIMEOUT, self.front_end.identify(&self.call)).await;
+                    if let Ok(Err(status)) = checked && is_denial(&status) {
+                        return Some(Err(status.into()));
+                    }
+                }
                 question = self.stream.questions.recv() => {
                     if let Some(permitted) = self.permitted(question?).await {
                         return Some(permitted);
@@ -125,9 +145,7 @@ impl Session {
         let topic = route::full_name(asked.message.as_ref()?.topic.as_ref()?);
         match self.front_end.may_send(&self.call, &topic).await {
             Ok(()) => Some(Ok(question)),
-            Err(status) if matches!(status.code(), Code::Unauthorized | Code::Forbidden) => {
-                Some(Err(status.into()))
-            }
+            Err(status) if is_denial(&status) => Some(Err(status.into())),
             // No broker can authorize the client right now. Drop the transaction check; it will be retried.
             Err(_) => None,
         }
@@ -142,8 +160,7 @@ impl Session {
         // Ignore other commands: they are replies to requests that this front end never sends.
         let Some(Command::Settings(settings)) = command.command else { return None };
         // The call itself has no deadline, because the stream stays open.
-        let settled =
-            tokio::time::timeout(NEGOTIATION_TIMEOUT, self.front_end.settle(&self.call, settings));
+        let settled = timeout(NEGOTIATION_TIMEOUT, self.front_end.settle(&self.call, settings));
         Some(match settled.await {
             Ok(Ok(settings)) => Ok(TelemetryCommand {
                 status: Some(Status::ok()),
@@ -162,6 +179,10 @@ fn repeats_of(reply: TelemetryCommand) -> BoxStream<'static, TelemetryCommand> {
     pauses.map(move |()| reply.clone()).fuse().boxed()
 }
 
+/// How often the client of an open stream is authenticated again.
+const CHECK_PERIOD: Duration = Duration::from_secs(10);
+/// How long that may delay the stream's other work.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before each repeat of a settings reply.
 const REPEAT_PAUSES_MS: [u64; 5] = [250, 1_000, 4_000, 16_000, 64_000];
 /// Timeout for settings negotiation. Clients wait at most 3 s for the reply.

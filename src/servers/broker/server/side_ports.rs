@@ -24,7 +24,7 @@ pub(super) struct SidePorts {
 impl SidePorts {
     pub async fn open(config: &BrokerConfig) -> Result<SidePorts, BrokerError> {
         let exporter = Exporter::start(config).await?;
-        Ok(SidePorts { exporter, grpc: grpc_port::open(config).await? })
+        Ok(SidePorts { exporter, grpc: grpc_port::open(config, &Arc::default()).await? })
     }
 
     pub fn metrics_address(&self) -> Option<SocketAddr> {

@@ -21,18 +21,20 @@ use tokio::time::{Duration, Instant, timeout};
 
 use crate::call::Call;
 use crate::wire::{self, Code, ReceiveMessageRequest, Received, Resource};
-use crate::{FrontEnd, Options};
+use crate::{FrontEnd, Options, Signatures};
 
 const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// A mock name server and broker. It forwards requests about messages to the test.
+/// A mock name server and broker. It forwards requests about messages and access to the test.
 struct Broker(mpsc::Sender<Request>);
 
 impl RequestHandler for Broker {
     fn handle(&self, asked: Request) {
         let body = match asked.command.code {
-            request::POP_MESSAGE | request::CHANGE_MESSAGE_INVISIBLETIME => {
+            request::POP_MESSAGE
+            | request::CHANGE_MESSAGE_INVISIBLETIME
+            | request::CHECK_ACCESS => {
                 return self.0.try_send(asked).unwrap();
             }
             request::GET_ROUTEINFO_BY_TOPIC => {
@@ -89,16 +91,60 @@ fn popped(queue_offset: i64) -> RemotingCommand {
         .with_body(records.freeze())
 }
 
-#[tokio::test]
-async fn a_message_popped_after_its_grpc_receive_call_ended_is_made_visible_again() {
-    let (tell, mut requests) = mpsc::channel(16);
+async fn start(checks_accounts: bool) -> (RemotingServer, mpsc::Receiver<Request>, Arc<FrontEnd>) {
+    let (tell, requests) = mpsc::channel(16);
     let broker = RemotingServer::bind(ANY_PORT, Arc::new(Broker(tell)), ServerOptions::default());
     let broker = broker.await.unwrap();
     let name_servers = vec![broker.local_addr().to_string()];
-    let options =
-        Options { name_servers, instance: "test".into(), body_bytes_max: 1, connections_max: 1 };
-    let front_end = FrontEnd::start(options, None, Default::default(), 0).await.unwrap();
-    let mut call = Call::read(&http::HeaderMap::new(), None, ANY_PORT);
+    let options = Options {
+        name_servers,
+        instance: "test".into(),
+        body_bytes_max: 1,
+        connections_max: 1,
+        trusted: Arc::default(),
+    };
+    let checked_by = Some(broker.local_addr().to_string());
+    let signatures = Signatures { are_required: checks_accounts, checked_by, own: None };
+    (broker, requests, FrontEnd::start(options, None, signatures, 0).await.unwrap())
+}
+
+#[tokio::test]
+async fn a_waiting_receive_returns_no_message_once_its_password_is_replaced() {
+    let (_broker, mut requests, front_end) = start(true).await;
+    let signed = "MQv2-HMAC-SHA1 Credential=ann, Signature=AB".parse().unwrap();
+    let headers = http::HeaderMap::from_iter([(http::header::AUTHORIZATION, signed)]);
+    let mut call = Call::read("ReceiveMessage", &headers, None, ANY_PORT);
+    call.deadline = Instant::now() + 2 * LIMIT;
+    let long_polling_timeout = Some(wire::Duration::from_ms(20_000));
+    let asked = ReceiveMessageRequest { long_polling_timeout, ..receive() };
+    let receiving = tokio::spawn(front_end.receive_message(call, Ok(asked)));
+    let mut next = async |code| {
+        let asked = timeout(LIMIT, requests.recv()).await.unwrap().unwrap();
+        assert_eq!(asked.command.code, code);
+        asked.responder
+    };
+
+    next(request::CHECK_ACCESS).await.respond(RemotingCommand::response(response::SUCCESS));
+    let pop = next(request::POP_MESSAGE).await;
+    // The cached approval expires during the wait.
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(5)).await;
+    tokio::time::resume();
+    pop.respond(popped(7));
+    next(request::CHECK_ACCESS).await.respond_error(response::NO_PERMISSION, "wrong signature");
+    next(request::CHANGE_MESSAGE_INVISIBLETIME).await.respond(popped(7));
+    let received: Vec<_> =
+        receiving.await.unwrap().filter_map(async |it| it.content).collect().await;
+    let [Received::Status(status), Received::DeliveryTimestamp(_)] = &received[..] else {
+        panic!("{received:?}")
+    };
+    assert_eq!(status.code(), Code::Forbidden);
+}
+
+#[tokio::test]
+async fn a_message_popped_after_its_grpc_receive_call_ended_is_made_visible_again() {
+    let (_broker, mut requests, front_end) = start(false).await;
+    let mut call = Call::read("ReceiveMessage", &http::HeaderMap::new(), None, ANY_PORT);
     call.deadline = Instant::now() + 2 * LIMIT;
 
     let mut messages =
