@@ -58,7 +58,7 @@ const PRIVILEGES: [(&str, &str, &str); 4] = [
     ("AmbientCapabilities", "", "CAP_NET_ADMIN CAP_NET_RAW"),
     (
         "RestrictAddressFamilies",
-        "AF_INET AF_INET6 AF_UNIX",
+        "AF_INET AF_INET6 AF_UNIX AF_NETLINK",
         "AF_INET AF_INET6 AF_UNIX AF_NETLINK AF_PACKET",
     ),
 ];
