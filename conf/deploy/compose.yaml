@@ -3,8 +3,8 @@
 #   docker compose -f conf/deploy/compose.yaml up --build --wait
 #   docker compose -f conf/deploy/compose.yaml exec broker-0 raftmq admin doctor
 # Clients use the name server 127.0.0.1:9876, or 127.0.0.1:8081 if they speak gRPC. For clients on
-# other machines or in containers, set RAFTMQ_ADDRESS to an IPv4 address of this machine. Switch
-# accounts on first (docs/deploy/security.md): ports that Docker publishes bypass most firewall rules.
+# other machines or in containers, set RAFTMQ_ADDRESS to an IPv4 address of this machine. Then every
+# private address may do everything, until you switch accounts on (docs/deploy/security.md).
 
 name: raftmq
 
@@ -156,7 +156,8 @@ configs:
           option redispatch 1
           option httpchk GET /ready
           option nolinger
-          default-server on-marked-down shutdown-sessions
+          # Without the PROXY header, members would take every client for this trusted container.
+          default-server send-proxy-v2 on-marked-down shutdown-sessions
           # Without a port, a connection goes to the one that the client used.
           server n0 broker-0 check port 5557
           server n1 broker-1 check port 5557
@@ -182,6 +183,7 @@ configs:
       queueLockReturnMs=33000
       groupAddressOnly=true
       groupAddressCheckEnable=false
+      proxyProtocolAddresses=10.0.0.0/8;172.16.0.0/12;192.168.0.0/16
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -201,6 +203,7 @@ configs:
       queueLockReturnMs=33000
       groupAddressOnly=true
       groupAddressCheckEnable=false
+      proxyProtocolAddresses=10.0.0.0/8;172.16.0.0/12;192.168.0.0/16
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -220,6 +223,7 @@ configs:
       queueLockReturnMs=33000
       groupAddressOnly=true
       groupAddressCheckEnable=false
+      proxyProtocolAddresses=10.0.0.0/8;172.16.0.0/12;192.168.0.0/16
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -240,6 +244,7 @@ configs:
       queueLockReturnMs=33000
       groupAddressOnly=true
       groupAddressCheckEnable=false
+      proxyProtocolAddresses=10.0.0.0/8;172.16.0.0/12;192.168.0.0/16
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM
@@ -260,6 +265,7 @@ configs:
       queueLockReturnMs=33000
       groupAddressOnly=true
       groupAddressCheckEnable=false
+      proxyProtocolAddresses=10.0.0.0/8;172.16.0.0/12;192.168.0.0/16
       namesrvAddr=namesrv:9876
       storePathRootDir=/var/lib/raftmq/store
       metricsExporterType=PROM

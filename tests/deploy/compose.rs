@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use yaml_rust2::Yaml;
 
+use super::image::PRIVATE_NETWORKS;
 use super::program::{self, InForce, check_group, client_ports, raft_port, store};
 use super::yaml::{at, check_keys, documents, keys, list, number, text, texts};
 use super::{Problems, STOP_SECONDS_MIN, expect, root};
@@ -88,7 +89,8 @@ fn check_service(
     });
     let source = text(service, "configs/0/source");
     let content = text(document, &format!("configs/{source}/content"));
-    let in_force = match program::text_in_force(&command, content) {
+    let file = program::in_file(content);
+    let in_force = match program::in_force_with(PRIVATE_NETWORKS, &command, file.path()) {
         Ok(in_force) => in_force,
         Err(problem) => {
             problems.push(problem);
@@ -145,6 +147,10 @@ fn check_balancer(document: &Yaml, broker: &InForce, problems: &mut Problems) {
     let wanted = ports.each_ref().map(|port| format!("{ADDRESS}:{port}:{port}"));
     expect(problems, published == wanted, || format!("{BALANCER} publishes {published:?}"));
 
+    expect(problems, !broker["proxyProtocolAddresses"].is_empty(), || {
+        format!("members take every client for {BALANCER}")
+    });
+
     let content = text(document, &format!("configs/{}/content", text(service, "configs/0/source")));
     let (leader, group) = content.split_once("listen group").unwrap_or_default();
     let mut has = |section: &str, wanted: &str| {
@@ -153,6 +159,7 @@ fn check_balancer(document: &Yaml, broker: &InForce, problems: &mut Problems) {
     };
     has(leader, "option httpchk GET /leader");
     has(group, "option httpchk GET /ready");
+    has(group, "default-server send-proxy-v2 on-marked-down shutdown-sessions");
     for port in ports {
         has(group, &format!("bind :{port}"));
     }

@@ -5,10 +5,13 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use super::program::NETWORKS_VARIABLE;
 use super::{Problems, expect, kubernetes, read, root};
 
 const BUILT: &str = "/build/target/release/raftmq";
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
+/// What the image trusts.
+pub const PRIVATE_NETWORKS: &str = "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fc00::/7";
 
 pub fn check(text: &str) -> Problems {
     let mut problems = Problems::new();
@@ -32,6 +35,8 @@ pub fn check(text: &str) -> Problems {
     expect(&mut problems, all("ENTRYPOINT") == [exec.as_str()], || format!("no ENTRYPOINT {exec}"));
     expect(&mut problems, all("STOPSIGNAL") == ["SIGTERM"], || "STOPSIGNAL SIGTERM".to_owned());
     expect(&mut problems, all("VOLUME") == ["/var/lib/raftmq"], || "no VOLUME".to_owned());
+    let trust = format!("{NETWORKS_VARIABLE}={PRIVATE_NETWORKS}");
+    expect(&mut problems, all("ENV").contains(&&*trust), || format!("no ENV {trust}"));
     let user = all("USER").first().and_then(|user| user.split(':').next()?.parse::<u32>().ok());
     expect(&mut problems, user.is_some_and(|id| id > 0), || format!("USER {user:?}"));
     let exposed: BTreeSet<i64> =

@@ -9,6 +9,8 @@ use super::{Problems, expect, root};
 
 /// The program under test.
 pub const PATH: &str = env!("CARGO_BIN_EXE_raftmq");
+/// The default of `trustedNetworks`.
+pub const NETWORKS_VARIABLE: &str = "RAFTMQ_TRUSTED_NETWORKS";
 /// The keys in which members of one group may differ.
 const OWN_KEYS: &[&str] = &["dLegerSelfId", "storePathDLedgerCommitLog"];
 /// Number of members that bootstrap a group. Further members join it.
@@ -27,6 +29,11 @@ pub fn in_file(text: &str) -> tempfile::NamedTempFile {
 /// Runs the program with `arguments`, substituting `path` for the file after `-c`. Returns the effective configuration,
 /// or the program's errors and warnings.
 pub fn in_force(arguments: &[&str], path: &Path) -> Result<InForce, String> {
+    in_force_with("", arguments, path)
+}
+
+/// Like [`in_force`], with this value of [`NETWORKS_VARIABLE`].
+pub fn in_force_with(networks: &str, arguments: &[&str], path: &Path) -> Result<InForce, String> {
     let at = arguments.iter().position(|word| *word == "-c").map(|at| at + 1);
     let Some(at) = at.filter(|at| *at < arguments.len()) else {
         return Err(format!("{arguments:?}: no configuration"));
@@ -34,6 +41,7 @@ pub fn in_force(arguments: &[&str], path: &Path) -> Result<InForce, String> {
     let mut command = Command::new(PATH);
     command.args(&arguments[..at]).arg(path).args(&arguments[at + 1..]).arg("-p");
     command.env_remove("RUST_LOG").env_remove("NAMESRV_ADDR").current_dir(root());
+    command.env(NETWORKS_VARIABLE, networks);
     let output = command.stdin(Stdio::null()).output().unwrap();
     let complaint = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() || !complaint.trim().is_empty() {
