@@ -2,7 +2,46 @@
 # its default values. The image (conf/deploy/Containerfile) must be where the nodes find it.
 #   kubectl create namespace raftmq
 #   kubectl apply -f conf/deploy/kubernetes.yaml
+# It has no accounts. Its NetworkPolicy admits only clients in the namespace raftmq. For clients elsewhere, list them in
+# the chart's networkPolicy.clients before you apply it to a running cluster.
 # For five members or any other change, render your own file: see docs/deploy/kubernetes.md.
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-namesrv
+  namespace: "raftmq"
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+spec:
+  podSelector: {matchLabels: {app: raftmq-namesrv}}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: remoting}]
+      from:
+        - podSelector: {}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: raftmq-broker
+  namespace: "raftmq"
+  labels:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+spec:
+  podSelector: {matchLabels: {app: raftmq-broker}}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: raft}]
+      from: [{podSelector: {matchLabels: {app: raftmq-broker}}}]
+    - ports: [{port: grpc}, {port: remoting}, {port: vip}]
+      from:
+        - podSelector: {}
+    - ports: [{port: metrics}]
+      from:
+        - podSelector: {}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -56,6 +95,7 @@ data:
     grpcInternalHosts=raftmq-group;raftmq-group.raftmq;raftmq-group.raftmq.svc;raftmq-group.raftmq.svc.cluster.local
     queueLockReturnMs=33000
     raftBootstrapNeedsAll=true
+    trustedNetworks=0.0.0.0/0,::/0
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -69,6 +109,8 @@ data:
   namesrv.conf: |
     listenPort=9876
     kvConfigPath=/var/lib/raftmq/kvConfig.json
+    trustedNetworks=0.0.0.0/0,::/0
+  chart-version: "0.2.0"
 ---
 apiVersion: v1
 kind: Service
@@ -280,7 +322,7 @@ spec:
         app.kubernetes.io/name: raftmq
         app.kubernetes.io/instance: "raftmq"
       annotations:
-        checksum/config: 86835284f79b29de75094d8ad5fc1b417399cea5deffe3f37810704d7bc1de8e
+        checksum/config: a4339b14db0c3c0117e1045861dea513eb144c14d959789449e33a454bd0db06
     spec:
       terminationGracePeriodSeconds: 90
       enableServiceLinks: false
@@ -372,7 +414,7 @@ spec:
         app.kubernetes.io/name: raftmq
         app.kubernetes.io/instance: "raftmq"
       annotations:
-        checksum/config: 0104c6e7a6cf30f54412773c4352af45ea9c27236ba0c4697bab2828e36bf255
+        checksum/config: 1bb46a6bf66ae2218ca567fb0ace7dfd192af0efa07602c2ecd05e105e7d7e22
     spec:
       terminationGracePeriodSeconds: 75
       enableServiceLinks: false

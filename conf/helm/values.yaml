@@ -73,7 +73,8 @@ serviceAccountName: ""
 # The chart makes no Secret. Each of the next four parts is on if it names one, and the other fields are keys in it.
 accounts:
   secretName: ""
-  # The first user, and the servers' own account, each as {"username":"NAME","password":"SECRET"}.
+  # The first user, and the servers' own account, each as {"username":"NAME","password":"SECRET"}. Servers read them
+  # only at their start, so to replace the servers' secret, name other keys here as the manual says.
   admin: admin.json
   cluster: cluster.json
 # TLS for clients and between the servers. The keys are those of cert-manager.
@@ -138,11 +139,15 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# Closes the Raft port to all but a group's members. The lists have NetworkPolicy peers, and an empty one admits all.
+# Closes the Raft port to all but a group's members, and the other ports to all but the listed NetworkPolicy peers.
+# Without accounts, nothing else keeps pods out, and the release's namespace is admitted too.
 networkPolicy:
-  enabled: false
-  clients: []
-  monitoring: []
+  # true or "off". Default: on without accounts.
+  enabled: null
+  # Such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: shop}}}]. With accounts, no list admits all.
+  clients: null
+  # The same for the metrics port. Default without accounts, if there is a serviceMonitor: the Prometheus pods.
+  monitoring: null
 
 # The Jobs that check an upgrade before it begins, and change the groups' members.
 hooks:

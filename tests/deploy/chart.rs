@@ -7,20 +7,20 @@ use super::kubernetes::{self, Objects};
 use super::yaml::{at, documents, list, text, texts};
 use super::{Problems, program, read, root};
 
-const PRODUCTION: &str = "-f conf/helm/values-production.yaml";
+pub const PRODUCTION: &str = "-f conf/helm/values-production.yaml";
 
-fn helm(line: &str) -> Output {
+pub fn helm(line: &str) -> Output {
     let output = Command::new("helm").args(line.split_whitespace()).current_dir(root()).output();
     output.expect("this test needs helm: `.ci/run` installs it")
 }
 
-fn render(flags: &str) -> String {
+pub fn render(flags: &str) -> String {
     let output = helm(&format!("template raftmq conf/helm --namespace raftmq {flags}"));
     assert!(output.status.success(), "{flags}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn objects(flags: &str) -> Objects {
+pub fn objects(flags: &str) -> Objects {
     Objects::of(&render(flags), &mut Problems::new())
 }
 
@@ -79,6 +79,21 @@ fn a_changed_key_restarts_the_members_and_more_members_or_groups_do_not() {
     assert_ne!(pod("--set broker.config.fileReservedTime=100"), pod(""));
 }
 
+/// Servers read the file only at their start, and the hook must judge the one that they will read.
+#[test]
+fn another_key_for_the_servers_secret_restarts_all_servers_and_reaches_the_hooks() {
+    let rendered = render(&format!("{PRODUCTION} --set groups=2,accounts.cluster=round-2.json"));
+    let all = documents(&rendered, &mut Problems::new());
+    let with_pods = all.iter().filter(|it| ["StatefulSet", "Job"].contains(&text(it, "kind")));
+    let keys = with_pods.map(|object| {
+        let volumes = list(object, "spec/template/spec/volumes").iter();
+        let sources = volumes.flat_map(|it| list(it, "projected/sources"));
+        let mut items = sources.flat_map(|it| list(it, "secret/items"));
+        items.find(|it| text(it, "path") == "cluster.json").map(|it| text(it, "key"))
+    });
+    assert_eq!(Vec::from_iter(keys), [Some("round-2.json"); 5]);
+}
+
 #[test]
 fn the_name_of_a_further_member_resolves_before_the_group_grows() {
     assert_eq!(objects("--set members=7").names("Service"), objects("").names("Service"));
@@ -117,6 +132,12 @@ fn wrong_values_are_refused() {
             "external.enabled=true,external.hosts={a},groups=2,accounts.secretName=s",
             "reach broker-b",
         ),
+        (
+            "external.enabled=true,external.hosts={a},external.allowWithoutAccounts=true,\
+             networkPolicy.clients[0].podSelector.matchLabels.a=b",
+            "add their ipBlock",
+        ),
+        ("networkPolicy.enabled=no", "enabled"),
         ("archive.claimName=a,archive.s3.bucket=b", "set either"),
         ("stopped.broker-b=true", "broker-a to broker-a"),
     ] {

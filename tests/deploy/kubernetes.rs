@@ -20,6 +20,7 @@ const ANTI_AFFINITY: &str =
 /// The kinds that the manifest may have.
 const API_VERSIONS: &[(&str, &str)] = &[
     ("ConfigMap", "v1"),
+    ("NetworkPolicy", "networking.k8s.io/v1"),
     ("Service", "v1"),
     ("PodDisruptionBudget", "policy/v1"),
     ("StatefulSet", "apps/v1"),
@@ -28,10 +29,10 @@ const API_VERSIONS: &[(&str, &str)] = &[
 const KEYS: &str = "\
     accessModes affinity allowPrivilegeEscalation annotations apiVersion args \
     automountServiceAccountToken capabilities clusterIP configMap containerPort containers cpu \
-    data drop enableServiceLinks env failureThreshold fieldPath fieldRef fsGroup \
-    fsGroupChangePolicy httpGet image imagePullPolicy kind labelSelector labels limits \
+    data drop enableServiceLinks env failureThreshold fieldPath fieldRef from fsGroup \
+    fsGroupChangePolicy httpGet image imagePullPolicy ingress kind labelSelector labels limits \
     livenessProbe matchLabels maxUnavailable memory metadata minReadySeconds mountPath name \
-    namespace path periodSeconds podAntiAffinity podManagementPolicy port ports \
+    namespace path periodSeconds podAntiAffinity podManagementPolicy podSelector policyTypes port ports \
     publishNotReadyAddresses readOnly readOnlyRootFilesystem readinessProbe replicas requests \
     requiredDuringSchedulingIgnoredDuringExecution resources runAsGroup runAsNonRoot runAsUser \
     seccompProfile securityContext selector serviceName spec storage targetPort tcpSocket template \
@@ -74,6 +75,13 @@ pub fn check_manifest(file: &str) -> Problems {
         let pod = objects.at("StatefulSet", name, "spec/template/spec");
         let is_spread = text(at(pod, ANTI_AFFINITY), "topologyKey") == "kubernetes.io/hostname";
         expect(&mut problems, is_spread, || format!("{name}: topologyKey"));
+        let policy = objects.at("NetworkPolicy", name, "spec");
+        let guarded = list(policy, "ingress").iter().filter(|it| !list(it, "from").is_empty());
+        let guarded =
+            BTreeSet::from_iter(guarded.flat_map(|it| texts_at(list(it, "ports"), "port")));
+        let is_closed = text(policy, "podSelector/matchLabels/app") == name
+            && guarded.iter().eq(ports_of(at(pod, "containers/0")).keys());
+        expect(&mut problems, is_closed, || format!("{name}: its NetworkPolicy has {guarded:?}"));
     }
     for (name, wanted) in [
         ("raftmq-group", &["grpc", "remoting", "vip"][..]),
@@ -228,6 +236,10 @@ fn check_server(objects: &Objects, name: &str, in_force: &InForce, problems: &mu
         open.retain(|_, port| port != "0");
         check_group(objects, name, in_force, problems);
     }
+    // The pods' addresses may be of any range. With accounts, only the metrics port asks for the key.
+    let needs_key = in_force["authenticationEnabled"] != "true" || open.contains_key("metrics");
+    let trusts_pods = in_force["trustedNetworks"].replace(';', ",") == "0.0.0.0/0,::/0";
+    expect(problems, trusts_pods == needs_key, || "trustedNetworks".to_owned());
     let declared = ports_of(container);
     expect(problems, open == declared, || format!("{open:?} open, {declared:?} declared"));
     let claims = texts_at(list(set, "volumeClaimTemplates"), "metadata/name");

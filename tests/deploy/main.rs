@@ -9,7 +9,9 @@ mod chart;
 mod compose;
 mod image;
 mod kubernetes;
+mod network_policy;
 mod program;
+mod samples;
 mod units;
 mod yaml;
 
@@ -54,6 +56,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("Containerfile", "USER 10001", "USER root"),
     ("Containerfile", "STOPSIGNAL SIGTERM", "STOPSIGNAL SIGINT"),
     ("Containerfile", "9876 10911", "9876 10912"),
+    ("Containerfile", "10.0.0.0/8", "0.0.0.0/0"),
+    ("compose.yaml", "send-proxy-v2 ", ""),
     ("compose.yaml", "listenPort=9876", "listenPort=9877"),
     ("compose.yaml", "listenPort=10911", "listenPorts=10911"),
     ("compose.yaml", "metricsPromExporterPort=5557", "metricsPromExporterPort=5558"),
@@ -79,6 +83,9 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("kubernetes.yaml", "spec:\n  selector", "spec:\n  publishNotReadyAddresses: true\n  selector"),
     ("kubernetes.yaml", "spec:\n  selector", "spec:\n  clusterIP: None\n  selector"),
     ("kubernetes.yaml", "groupAddress=raftmq-group", "groupAddress=raftmq-broker"),
+    ("kubernetes.yaml", "trustedNetworks=0.0.0.0/0,::/0", "trustedNetworks=10.0.0.0/8"),
+    ("kubernetes.yaml", "{port: grpc}, ", ""),
+    ("kubernetes.yaml", "      from:\n        - podSelector: {}\n", ""),
     ("kubernetes.yaml", "path: /ready", "path: /readyz"),
     ("kubernetes.yaml", "containerPort: 5557", "containerPort: 5556"),
     ("kubernetes.yaml", "containerPort: 8081", "containerPort: 8080"),
@@ -92,6 +99,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("kubernetes.yaml", "kubernetes.io/hostname", "kubernetes.io/os"),
     ("kubernetes.yaml", "readinessProbe", "readyProbe"),
     ("kubernetes.yaml", "{matchLabels: {app: raftmq-broker}}", "{matchLabels: {app: broker}}"),
+    ("kubernetes.yaml", "selector: {matchLabels: {app: raftmq-", "selector: {matchLabels: {app: "),
     ("kubernetes.yaml", "maxUnavailable: 1", "maxUnavailable: 2"),
     ("kubernetes.yaml", "mountPath: /var/lib/raftmq", "mountPath: /data"),
     ("kubernetes.yaml", "---\n", "---\nkind: Namespace\n---\n"),

@@ -29,6 +29,7 @@ tls.client.trustCertPath: /etc/raftmq-secrets/authority.crt
 
 {{- define "raftmq.nameServerFile" -}}
 {{- $keys := include "raftmq.securityKeys" . | fromYaml -}}
+{{- if include "raftmq.isOpen" . }}{{ $_ := set $keys "trustedNetworks" (include "raftmq.trustedNetworks" .) }}{{ end -}}
 {{- range $key, $value := .Values.nameServer.config }}{{ $_ := set $keys $key $value }}{{ end -}}
 listenPort=9876
 kvConfigPath=/var/lib/raftmq/kvConfig.json
@@ -43,6 +44,7 @@ queueLockReturnMs: 33000
 raftBootstrapNeedsAll: true
 groupAddress: {{ include "raftmq.groupAddress" . | quote }}
 groupAddressOnly: true
+trustedNetworks: {{ include "raftmq.trustedNetworks" $root | quote }}
 {{- if $group.ports.grpc }}
 {{- $short := printf "%s.%s" $group.service $root.Release.Namespace }}
 grpcInternalHosts: {{ $group.service }};{{ $short }};{{ $short }}.svc;{{ $short }}.svc.{{ $values.clusterDomain }}

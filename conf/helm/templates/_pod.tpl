@@ -15,16 +15,21 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{/* Takes the root and the values of a role. Fields of a container, with the variables that set `raftmq admin` up. */}}
-{{- define "raftmq.containerFields" -}}
-{{- $root := index . 0 }}{{ $values := $root.Values -}}
-image: {{ include "raftmq.image" $root | quote }}
-imagePullPolicy: {{ $values.image.pullPolicy }}
+{{/* Fields of every container. */}}
+{{- define "raftmq.imageFields" -}}
+image: {{ include "raftmq.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* Takes the root and the values of a role. Fields of a container, with the variables that set `raftmq admin` up. */}}
+{{- define "raftmq.containerFields" -}}
+{{- $root := index . 0 }}{{ $values := $root.Values -}}
+{{ include "raftmq.imageFields" $root }}
 env:
   - name: POD_NAME
     valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -37,6 +37,22 @@ spec:
       {{- /* The command has no state, and the first process of a container ignores a SIGTERM that it does not catch. */}}
       terminationGracePeriodSeconds: 1
       {{- include "raftmq.podFields" (list $ $.Values.broker) | nindent 6 }}
+      {{- if and (eq $command "prepareRollout") (include "raftmq.needsClients" $) }}
+      {{- /* The kubelet reads the running release's ConfigMap, so this works where the templates cannot look it up. */}}
+      {{- $running := printf "%s-namesrv" (include "raftmq.name" $) }}
+      initContainers:
+        - name: clients
+          command: [sh, -c, 'test -z "$RUNNING" || test -n "$CHART_VERSION" || { echo "$REFUSAL"; exit 1; }']
+          resources: {{- toYaml $.Values.hooks.resources | nindent 12 }}
+          {{- include "raftmq.imageFields" $ | nindent 10 }}
+          env:
+            - name: RUNNING
+              valueFrom: {configMapKeyRef: {name: {{ $running }}, key: namesrv.conf, optional: true}}
+            - name: CHART_VERSION
+              valueFrom: {configMapKeyRef: {name: {{ $running }}, key: chart-version, optional: true}}
+            - name: REFUSAL
+              value: {{ include "raftmq.askForClients" $ | toJson }}
+      {{- end }}
       containers:
         - name: rollout
           args: [admin, {{ $command }}, -f, /etc/raftmq, --timeout, "{{ $.Values.hooks.waitSeconds }}"]

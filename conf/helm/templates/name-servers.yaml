@@ -7,6 +7,8 @@ kind: ConfigMap
 data:
   namesrv.conf: |
     {{- $file | nindent 4 }}
+  {{- /* A later upgrade learns from this that the release is not one of the chart 0.1.2. No pod's checksum covers it. */}}
+  chart-version: {{ .Chart.Version | quote }}
 {{- include "raftmq.servicesAndBudget" (list . $set $role.replicas (dict "remoting" 9876) (dict "remoting" 9876)) }}
 ---
 apiVersion: apps/v1
