@@ -111,6 +111,24 @@ fn admin_doctor_warns_when_quickstart_listens_on_all_interfaces_without_authenti
 }
 
 #[test]
+fn quickstart_starts_with_accounts_in_the_brokers_files_alone() {
+    let directory = tempfile::tempdir().unwrap();
+    let ports = HeldPorts::with_steps(&STEPS);
+    let base = ports.numbers()[0];
+    let lines = "# The lines below are kept, and override those above.\n\
+                 authenticationEnabled=true\nauthorizationEnabled=true\n\
+                 initAuthenticationUser={\"username\":\"root\",\"password\":\"secret\"}\n";
+    for member in 0..3 {
+        std::fs::write(directory.path().join(format!("broker-n{member}.conf")), lines).unwrap();
+    }
+    let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));
+    command.args(["quickstart", "--base-port", &base.to_string(), "--dir"]).arg(directory.path());
+    let mut parent = Process::spawn("quickstart", command, &directory.path().join("parent.log"));
+    parent.await_line("Stop with Ctrl-C", LIMIT);
+    parent.terminate();
+}
+
+#[test]
 fn quickstart_serves_mqtt_and_amqp_and_keeps_user_config_edits() {
     let directory = tempfile::tempdir().unwrap();
     let ports = HeldPorts::with_steps(&[&STEPS[..], &[21, 22, 23, 31, 32, 33]].concat());

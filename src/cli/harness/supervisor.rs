@@ -14,6 +14,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Watermarks for a workstation, whose disk is often fuller than a server's may be.
 pub(crate) const WORKSTATION_DISK: (&str, &str) = ("diskMaxUsedSpaceRatio", "95");
+/// The keys that give a server its credentials. A name server needs those of the brokers to register a group with
+/// accounts.
+pub(crate) const CREDENTIAL_KEYS: [&str; 2] =
+    ["innerClientAuthenticationCredentials", "initAuthenticationUser"];
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 
 /// A child process with its log file.

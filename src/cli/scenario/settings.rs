@@ -13,7 +13,8 @@ use raftmq_config::{
 
 /// Prefixes of deployment-specific keys, which name other machines, open ports or start processes. Like per-member
 /// keys, they are not imported.
-const DEPLOYMENT_KEY_PREFIXES: [&str; 9] = [
+const DEPLOYMENT_KEY_PREFIXES: [&str; 10] = [
+    "trustedNetworks",
     "namesrvAddr",
     "dLeger",
     "groupAddress",
@@ -66,6 +67,8 @@ impl Settings {
         {
             file.set("dLegerSelfId", &first.name);
         }
+        // A run stays on this machine, whichever others the file names.
+        file.set("trustedNetworks", "127.0.0.1");
         // This machine need not have a secret that the run does not use, such as the object store's.
         let unread = secret_files::read(&mut file, BrokerConfig::KEYS).err();
         let (config, warnings) = BrokerConfig::with_warnings(&file, &Environment::fixed())

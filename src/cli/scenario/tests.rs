@@ -87,7 +87,7 @@ fn the_first_minute_of_every_seed_kills_the_leader() {
 #[test]
 fn scenarios_ignore_paths_and_addresses_in_a_users_broker_config() {
     let file = "storePathRootDir=/real\nnamesrvAddr=real:9876\nobjectStoreBucket=real\nencryptionKeyFile=/real/key\n\
-                fileReservedTime=48\nmqttAnonymousUser=a\\nlogDir=/elsewhere\n";
+                brokerIP1=192.0.2.1\nfileReservedTime=48\nmqttAnonymousUser=a\\nlogDir=/elsewhere\n";
     let settings = Settings::parse(file).unwrap();
     let taken = Properties::parse(&settings.text()).unwrap();
     assert_eq!(

@@ -17,7 +17,7 @@ use super::journal::Protocol;
 use super::relay::{HIDDEN, Link, Relay, Route};
 use super::tap::Tap;
 use super::traffic::SharedTraffic;
-use crate::supervisor::WORKSTATION_DISK;
+use crate::supervisor::{CREDENTIAL_KEYS, WORKSTATION_DISK};
 
 /// Member defaults, which the user's file may override. The short drain timeout keeps a restart from taking 35 s.
 const DEFAULTS: [(&str, &str); 4] = [
@@ -182,9 +182,10 @@ impl Site {
         }
         let mut values = scenario.machines[0].tls.clone();
         values.retain(|key, _| key.starts_with("tls.") && !key.starts_with("tls.peer."));
-        // The name server signs the changes that it reports to the brokers' audit log.
-        let key = "innerClientAuthenticationCredentials";
-        values.extend(scenario.machines[0].values.get(key).map(|value| (key, value.clone())));
+        for key in CREDENTIAL_KEYS {
+            let value = scenario.groups().flatten().find_map(|it| it.values.get(key));
+            values.extend(value.map(|value| (key, value.clone())));
+        }
         values.extend([
             ("bindAddress", HIDDEN.to_string()),
             ("listenPort", self.name_server.address.port().to_string()),
@@ -200,6 +201,10 @@ impl Site {
         let is_quickstart = settings == Settings::default();
         let Settings { values, equipment, tls, .. } = &mut settings;
         values.append(tls);
+        if values.contains_key("gatewayCertificateIdentity") {
+            // That key does not start without this one, which a run without TLS has dropped.
+            values.entry("tls.server.need.client.auth").or_insert_with(|| "none".to_owned());
+        }
         let disk = (!values.keys().any(|key| key.starts_with("disk"))).then_some(WORKSTATION_DISK);
         let aliases = is_quickstart.then_some(("routeAliasEnable", "true"));
         for (key, value) in DEFAULTS.into_iter().chain(disk).chain(aliases) {
@@ -304,5 +309,27 @@ impl Site {
                 raft.set(route(member, raft, &|from| if from == clients { member } else { from }));
             }
         }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "the test makes real files")]
+mod tests {
+    use raftmq_config::NamesrvConfig;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_name_server_signs_like_brokers_that_have_only_a_first_user() {
+        let mut scenario = Scenario::default();
+        for settings in &mut scenario.machines {
+            let user = r#"{"username":"root","password":"secret"}"#;
+            settings.values.insert("initAuthenticationUser", user.to_owned());
+        }
+        let site = Site::build(&std::env::temp_dir(), 0, &scenario).unwrap();
+        let text = fs::read_to_string(&site.files_of(site.members())[0]).unwrap();
+        let own = NamesrvConfig::from_text(&text).unwrap().inner_client_authentication_credentials;
+        assert!(own.is_some());
+        assert_eq!(own, site.groups[0].configs[0].inner_client_authentication_credentials);
     }
 }

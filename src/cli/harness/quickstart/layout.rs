@@ -6,12 +6,14 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use raftmq_config::Environment;
+use raftmq_base::text_file;
+use raftmq_config::{Environment, Properties, replace_line, secret_files};
 
 use super::QuickstartError;
-use crate::supervisor::WORKSTATION_DISK;
+use crate::supervisor::{CREDENTIAL_KEYS, WORKSTATION_DISK};
 
 /// Number of members in the group.
 pub(super) const MEMBERS: u16 = 3;
@@ -39,6 +41,8 @@ pub(super) struct Layout {
     base_port: u16,
     /// The address on which all processes listen.
     bind_address: Ipv4Addr,
+    /// The line that admits other machines, if any.
+    trust_line: &'static str,
     /// The members' ports for gRPC; zero for none.
     grpc_ports: [u16; MEMBERS as usize],
     /// The members' ports for `mqtt` and `amqp`, as far as those are served.
@@ -54,6 +58,7 @@ impl Layout {
             dir,
             base_port,
             bind_address: Ipv4Addr::LOCALHOST,
+            trust_line: "",
             grpc_ports: Default::default(),
             gateway_ports: Vec::new(),
         })
@@ -76,9 +81,11 @@ impl Layout {
         Ok(self)
     }
 
-    /// Binds to all interfaces, so that other machines can connect.
-    pub(super) fn on_all_addresses(self) -> Layout {
-        Layout { bind_address: Ipv4Addr::UNSPECIFIED, ..self }
+    /// Binds to all interfaces, so that other machines can connect. All are admitted, unless the environment names the
+    /// networks, as the image's does.
+    pub(super) fn on_all_addresses(self, has_networks: bool) -> Layout {
+        let trust_line = if has_networks { "" } else { "trustedNetworks=0.0.0.0/0,::/0\n" };
+        Layout { bind_address: Ipv4Addr::UNSPECIFIED, trust_line, ..self }
     }
 
     /// Assigns the ports after the console's to gRPC. With the default base port, the first member gets the default
@@ -174,19 +181,39 @@ impl Layout {
         self.adopt_key_values(&Environment::of_process().home)
             .map_err(|source| file(&key_values, source))?;
         let name_server = format!(
-            "bindAddress={}\nlistenPort={}\nkvConfigPath={}\n",
+            "bindAddress={}\n{}listenPort={}\nkvConfigPath={}\n",
             self.bind_address,
+            self.trust_line,
             self.base_port,
             key_values.display()
         );
         let path = self.name_server_config();
-        write_file(&path, &name_server).map_err(|source| file(&path, source))?;
+        let credentials = self.credentials_for_name_server();
+        write_file(&path, &(name_server + &credentials), !credentials.is_empty())
+            .map_err(|source| file(&path, source))?;
         for member in 0..MEMBERS {
             let path = self.broker_config(member);
             let text = self.broker_text(member, &absolute);
-            write_file(&path, &text).map_err(|source| file(&path, source))?;
+            write_file(&path, &text, false).map_err(|source| file(&path, source))?;
         }
         Ok(())
+    }
+
+    /// Returns the lines with the credentials that the user has given the brokers, unless the name server has its own.
+    fn credentials_for_name_server(&self) -> String {
+        let keys = CREDENTIAL_KEYS.map(|key| [key.to_owned(), secret_files::key_of(key)]).concat();
+        // A server says by itself what is wrong with its file.
+        let lines_in = |path: PathBuf| {
+            let kept = user_section(&path).ok()?;
+            let text = text_file::decode_with_comments(&kept, Properties::parse).ok()?;
+            let given = Properties::parse(&text).ok()?;
+            let line = |key: &String| Some(replace_line("", key, given.get(key)?));
+            Some(String::from_iter(keys.iter().filter_map(line))).filter(|it| !it.is_empty())
+        };
+        if lines_in(self.name_server_config()).is_some() {
+            return String::new();
+        }
+        (0..MEMBERS).find_map(|member| lines_in(self.broker_config(member))).unwrap_or_default()
     }
 
     /// Copies the key-value data of a folder whose name server kept it at the default path, as those of releases did.
@@ -224,6 +251,7 @@ impl Layout {
              brokerName={BROKER_NAME}\n\
              brokerIP1=127.0.0.1\n\
              bindAddress={}\n\
+             {}\
              listenPort={}\n\
              {grpc}{gateways}\
              namesrvAddr={}\n\
@@ -238,6 +266,7 @@ impl Layout {
              # The ports two lower are those of the others.\n\
              vipChannelEnable=false\n",
             self.bind_address,
+            self.trust_line,
             self.client_port(member),
             self.name_server(),
             store.display(),
@@ -245,18 +274,24 @@ impl Layout {
     }
 }
 
-/// Replaces a file's generated lines. The user's section stays byte for byte, whatever its encoding.
-fn write_file(path: &Path, text: &str) -> io::Result<()> {
+/// Returns what follows the generated lines of a file.
+fn user_section(path: &Path) -> io::Result<Vec<u8>> {
     let old = if path.try_exists()? { fs::read(path)? } else { Vec::new() };
     let marker = old.windows(USER_SECTION.len()).position(|it| it == USER_SECTION.as_bytes());
-    let kept = marker.map_or(&b"\n"[..], |at| &old[at + USER_SECTION.len()..]);
-    let draft = path.with_extension("draft");
-    let mut file = fs::File::create(&draft)?;
-    if let Ok(before) = path.metadata() {
-        // The user's lines may have a secret.
-        file.set_permissions(before.permissions())?;
-    }
-    file.write_all(&[format!("{HEADER}\n{text}{USER_SECTION}").as_bytes(), kept].concat())?;
+    Ok(marker.map_or(&b"\n"[..], |at| &old[at + USER_SECTION.len()..]).to_vec())
+}
+
+/// Replaces a file's generated lines. The user's section stays byte for byte, whatever its encoding.
+fn write_file(path: &Path, text: &str, has_secret: bool) -> io::Result<()> {
+    let (kept, draft) = (user_section(path)?, path.with_extension("draft"));
+    let private = has_secret.then(|| fs::Permissions::from_mode(0o600));
+    // The user's lines may have a secret too.
+    let permissions = private.or_else(|| Some(path.metadata().ok()?.permissions()));
+    let mode = permissions.as_ref().map_or(0o666, |it| it.mode());
+    let mut file =
+        fs::File::options().write(true).create(true).truncate(true).mode(mode).open(&draft)?;
+    permissions.map_or(Ok(()), |it| file.set_permissions(it))?;
+    file.write_all(&[format!("{HEADER}\n{text}{USER_SECTION}").as_bytes(), &kept].concat())?;
     fs::rename(draft, path)
 }
 
@@ -290,6 +325,42 @@ mod tests {
         assert_eq!(line(0, "dLegerPeers"), line(2, "dLegerPeers"));
         assert_ne!(line(0, "storePathRootDir"), line(1, "storePathRootDir"));
         assert_eq!(line(1, "dLegerSelfId"), "dLegerSelfId=n1");
+    }
+
+    #[test]
+    fn other_machines_are_admitted_only_with_the_flag_and_the_environment_can_narrow_that() {
+        let dir = tempfile::tempdir().unwrap();
+        let plain = Layout::new(dir.path().to_owned(), 9876).unwrap();
+        for (layout, expected) in [
+            (plain.clone().on_all_addresses(false), Some("0.0.0.0/0,::/0")),
+            (plain.clone().on_all_addresses(true), None),
+            (plain, None),
+        ] {
+            layout.write().unwrap();
+            for path in [layout.name_server_config(), layout.broker_config(2)] {
+                let written = Properties::parse(&fs::read_to_string(path).unwrap()).unwrap();
+                assert_eq!(written.get("trustedNetworks"), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn the_name_server_gets_the_brokers_credentials_in_a_private_file_unless_it_has_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path().to_owned(), 9876).unwrap();
+        let path = layout.name_server_config();
+        let after_adding = |file: &Path, line: &str| {
+            fs::write(file, fs::read_to_string(file).unwrap() + line).unwrap();
+            layout.write().unwrap();
+            let written = Properties::parse(&fs::read_to_string(&path).unwrap()).unwrap();
+            written.get("initAuthenticationUser").map(str::to_owned)
+        };
+        layout.write().unwrap();
+        let user = r#"{"username":"root","password":"a\"b"}"#;
+        let line = replace_line("", "initAuthenticationUser", user);
+        assert_eq!(after_adding(&layout.broker_config(1), &line).as_deref(), Some(user));
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(after_adding(&path, "initAuthenticationUserFile=user.json"), None);
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub struct QuickstartArgs {
     /// How many messages the demo sends.
     #[arg(long, default_value_t = 10_000, value_name = "COUNT")]
     messages: u32,
-    /// Listen on all interfaces, not only loopback. Anyone who can reach the ports has full access.
+    /// Listen on all interfaces, not only loopback. Anyone in RAFTMQ_TRUSTED_NETWORKS has full access; by default, anyone.
     #[arg(long)]
     all_addresses: bool,
     /// Also serve MQTT, starting at the base port + 21.
@@ -101,7 +101,9 @@ async fn dispatch(arguments: &QuickstartArgs) -> Result<ExitCode, QuickstartErro
     let layout = |dir| {
         let layout =
             Layout::new(dir, arguments.base_port)?.with_gateways(arguments.mqtt, arguments.amqp);
-        if arguments.all_addresses { layout.map(Layout::on_all_addresses) } else { layout }
+        let has_networks = std::env::var("RAFTMQ_TRUSTED_NETWORKS").is_ok_and(|it| !it.is_empty());
+        layout
+            .map(|it| if arguments.all_addresses { it.on_all_addresses(has_networks) } else { it })
     };
     if arguments.demo {
         // The demo has its own folder and empties it first, so that data of an earlier demo does not count.
