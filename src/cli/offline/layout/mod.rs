@@ -15,6 +15,7 @@ mod tests;
 
 use std::fs;
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -93,6 +94,7 @@ fn change(arguments: &LayoutArgs) -> Result<(), Error> {
         (_, Some((old, new))) => replaced(&files, old, new)?,
         _ => return take_out(&files, remove),
     };
+    check_admitted(&files, &planned)?;
     for file in &planned {
         let like = if file.path.exists() { &file.path } else { &files[0].path };
         write(file, like).map_err(at(&file.path))?;
@@ -107,6 +109,36 @@ fn change(arguments: &LayoutArgs) -> Result<(), Error> {
         output::announce(
             "Where names are checked, the certificates must have the new addresses too.",
         );
+    }
+    Ok(())
+}
+
+/// Refuses files with which a group without accounts would turn the members of another away. Only a group's own members
+/// are always admitted. Host names are not resolved, so any list passes for them.
+fn check_admitted(files: &[GroupFile], planned: &[GroupFile]) -> Result<(), Error> {
+    let unchanged = files.iter().filter(|file| planned.iter().all(|it| it.path != file.path));
+    let all = Vec::from_iter(unchanged.chain(planned));
+    if planned.is_empty() || all.len() == 1 {
+        return Ok(());
+    }
+    let of_environment = std::env::var("RAFTMQ_TRUSTED_NETWORKS").unwrap_or_default();
+    let of_environment = of_environment.parse().unwrap_or_default();
+    for file in all.iter().filter(|it| !it.values.authentication_enabled) {
+        let listed = &file.values.trusted_networks;
+        let networks = if listed.is_empty() { &of_environment } else { listed };
+        let is_admitted = |host: &str| match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+            Ok(address) => address.is_loopback() || networks.contains(address),
+            Err(_) => host == "localhost" || !networks.is_empty(),
+        };
+        let mut peers = all.iter().flat_map(|it| &it.values.dleger_peers);
+        if let Some(peer) = peers.find(|it| !is_admitted(&it.host)) {
+            let (group, host) = (file.broker_name(), &peer.host);
+            return Err(Error::Refused(format!(
+                "{group} has no accounts, and would refuse {host}: first list the networks of all \
+                 applications, tools, servers and monitoring in each file's trustedNetworks, and \
+                 restart the members"
+            )));
+        }
     }
     Ok(())
 }

@@ -109,6 +109,8 @@ fn a_refused_change_writes_nothing() {
         ("", "--groups 2 --machines a;b", "without a port"),
         ("", "--replace 10.77.0.12 --with 10.77.0.11", "has a member of broker-a already"),
         ("", "--replace 10.77.0.99 --with other", "the machines are 10.77.0.10, "),
+        ("", "--groups 2 --machines 10.77.1.13", "would refuse 10.77.1.13"),
+        ("trustedNetworks=", "--groups 2", "would refuse 10.77.0.10"),
         ("", "--remove broker-x", "no file has the group"),
         ("", "--remove broker-a", "no group would be left"),
     ] {
