@@ -244,6 +244,11 @@ class Raftmq(System):
     def name_server_command(self):
         return [self.program, "namesrv", "-c", "namesrv.conf"]
 
+    def name_server_settings(self):
+        """It needs the brokers' credentials to register them, and a certificate that the load can verify."""
+        shared = ("innerClientAuthenticationCredentials=", "tls.server.")
+        return super().name_server_settings() + [it for it in self.extra_settings if it.startswith(shared)]
+
     def broker_command(self, name):
         return [self.program, "broker", "-c", name + ".conf"]
 

@@ -96,7 +96,7 @@ def signed(system: Any, seconds: float, *more: str) -> Figures:
 
 
 def key_settings(folder: str) -> list[str]:
-    """Creates a master key and the members' certificate, and returns the settings that use them."""
+    """Creates a master key and a certificate, and returns the settings that use them. The key's is the last."""
     request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split()
     authority = "-subj /CN=authority -keyout authority.key -out authority.crt"
     member = "-subj /CN=member -keyout member.key -out member.crt -CA authority.crt -CAkey authority.key"
@@ -104,13 +104,24 @@ def key_settings(folder: str) -> list[str]:
         subprocess.run([*request, *arguments.split()], cwd=folder, check=True, capture_output=True)
     Path(folder, "master.key").write_text(os.urandom(32).hex())
     files = {"tls.peer.certPath": "member.crt", "tls.peer.keyPath": "member.key"}
+    files |= {"tls.server.certPath": "member.crt", "tls.server.keyPath": "member.key"}
     files |= {"tls.peer.trustCertPath": "authority.crt", "encryptionKeyFile": "master.key"}
     return [f"{key}={folder}/{file}" for key, file in files.items()]
 
 
+def tls_flags(folder: str) -> list[str]:
+    return ["--tls", "--tlsTrustCertPath", f"{folder}/authority.crt"]
+
+
+def with_tls(folder: str) -> list[str]:
+    """The settings for TLS to clients alone."""
+    return [it for it in key_settings(folder) if it.startswith("tls.server.")]
+
+
 def secured_cases(options: Namespace, stack: ExitStack, program: Path, enabled: Sequence[str]) -> dict[str, Case]:
     """Starts a group with some of the FEATURES, and returns its load for each window."""
-    *tls, encryption = key_settings(stack.enter_context(tempfile.TemporaryDirectory()))
+    keys = stack.enter_context(tempfile.TemporaryDirectory())
+    *tls, encryption = key_settings(keys)
     needs = {"accounts": systems.RaftmqWithAccounts.extra_settings, "TLS": tls, "AES": [encryption], "dedup": []}
     settings = [setting for feature in enabled for setting in needs[feature]]
     system = stack.enter_context(
@@ -120,7 +131,7 @@ def secured_cases(options: Namespace, stack: ExitStack, program: Path, enabled: 
         line = "updateTopic -t Sent" + (" -a +dedup=true" if "dedup" in enabled else "")
         system.poll("the topic is there", partial(admin, system, line))
     load = partial(signed if "accounts" in enabled else send, system, options.seconds, "-t", "Sent")
-    flags = ["--tls"] if "TLS" in enabled else []
+    flags = tls_flags(keys) if "TLS" in enabled else []
     load(*flags, *FULL_WINDOW)
     return {window: partial(load, *flags, *arguments) for window, arguments in WINDOWS.items()}
 
@@ -150,7 +161,11 @@ def features(options: Namespace) -> Table:
 def access(options: Namespace) -> Table:
     """TLS alone, signatures alone, and sends beside 5,000 rejected connections a second"""
     seconds, accounts = options.seconds, systems.RaftmqWithAccounts.extra_settings
-    with start(options.folder) as plain, start(options.folder, *accounts) as checking:
+    with (
+        tempfile.TemporaryDirectory() as keys,
+        start(options.folder, *with_tls(keys)) as plain,
+        start(options.folder, *accounts) as checking,
+    ):
         paced = partial(signed, checking, seconds, "-r", "1000")
 
         def beside_strangers() -> Figures:
@@ -159,7 +174,7 @@ def access(options: Namespace) -> Table:
 
         cases: dict[str, Case] = {
             "plain": partial(send, plain, seconds),
-            "TLS": partial(send, plain, seconds, "--tls"),
+            "TLS": partial(send, plain, seconds, *tls_flags(keys)),
             # The load generator shares the cores, so the baseline includes its cost of signing.
             "signed, not verified": partial(signed, plain, seconds),
             "signed and verified": partial(signed, checking, seconds),

@@ -73,7 +73,8 @@ def write_broker_file() -> list[str]:
     for arguments in (authority, f"{server} {extensions}"):
         subprocess.run(f"{request} {arguments}".split(), check=True, capture_output=True)
     files = {"certPath": "server.crt", "keyPath": "server.key", "trustCertPath": "authority.crt"}
-    lines = [f"tls.{side}.{key}={Path.cwd() / files[key]}\n" for side in ("server", "client", "peer") for key in files]
+    lines = [f"tls.{side}.{key}={Path.cwd() / files[key]}\n" for side in ("client", "peer") for key in files]
+    lines += [f"tls.server.{key}={Path.cwd() / files[key]}\n" for key in ("certPath", "keyPath")]
     Path("broker.conf").write_text((HERE / "broker.conf").read_text() + "".join(lines))
     os.environ.update(RAFTMQ_ACCESS_KEY="admin", RAFTMQ_SECRET_KEY="admin-secret")
     return ["broker.conf"]
