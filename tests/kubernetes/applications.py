@@ -71,7 +71,7 @@ class Applications(EventLogs):
         return ["java", *LIGHT_JVM, f"-Duser.home={self.logs / place / suite}", "-Dtls.enable=true", "-cp", classes]
 
     def start(self, name: str, place: str, *command: str | Path, prints: bool = True) -> None:
-        path, (user, password) = self.logs / f"{name}-{place}.log", APPLICATION
+        path, user, password = self.logs / f"{name}-{place}.log", APPLICATION[0], self.release.password
         variables = os.environ | {"CLIENT_USER": user, "CLIENT_PASSWORD": password, "HOME": str(self.logs / place)}
         with path.open("wb") as log:
             wrapped = [*getattr(self.arguments, place.partition("-")[0]), *command]

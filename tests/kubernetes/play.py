@@ -2,7 +2,7 @@
 
 It works in a new namespace of the context that you name, and deletes that namespace with its volumes at the end. The
 cluster needs five nodes in three zones, the image, and a default StorageClass. Some trials drain and cut off whole
-nodes, so use a cluster that nothing else runs on. This machine needs kubectl, Helm, a JDK, Maven and Go.
+nodes, so use a cluster that nothing else runs on. This machine needs kubectl, Helm, jq, a JDK, Maven and Go.
 
 The clients run on this machine, behind the commands that --inside and --outside give. For kind, the first one enters
 a node's network with the cluster's DNS, and the second one is env. A pause is the longest time without an acknowledged
@@ -27,13 +27,15 @@ from waiting import SiteError
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser("run", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     add = parser.add_argument
-    add("trials", nargs="*", metavar="TRIAL", help=f"default: all of {', '.join(scenarios.TRIALS)}")
+    add("trials", nargs="*", metavar="TRIAL", help=f"of {', '.join(scenarios.TRIALS)}; default: all but the first")
     add("--context", required=True, help="kubectl's current context, named to confirm it")
     add("--inside", required=True, type=shlex.split, metavar="COMMAND", help="runs a program inside the cluster")
     add("--outside", type=shlex.split, metavar="COMMAND", help="runs a program outside; needs --external-host")
     add("--external-host", metavar="IP", help="a load balancer that passes the chart's node ports on")
     add("--node-command", type=shlex.split, metavar="COMMAND", help="is called with off, on, cut or mend, and a node")
-    add("--next-image", metavar="REPOSITORY:TAG", help="for the trial new-image")
+    add("--next-image", metavar="REPOSITORY:TAG", help="for the trials new-image and from-last-release")
+    add("--released-image", metavar="REPOSITORY:TAG", help="begins with the last release's chart and this image of it")
+    add("--open", action="store_true", help="with the default values, which have no accounts; name the trials")
     add("--values", "-f", action="append", default=[], type=Path, metavar="FILE", help="overrides, such as the image")
     add("--archive-class", metavar="NAME", help="a StorageClass with ReadWriteMany volumes, if not the default one")
     add("--program", type=Path, default=PROJECT / "target/debug/raftmq", help="makes the Secret's files")
@@ -44,7 +46,12 @@ def parse() -> argparse.Namespace:
         parser.error(f"there is no trial {min(unknown)}")
     if bool(arguments.outside) != bool(arguments.external_host):
         parser.error("give both --outside and --external-host, or neither")
-    arguments.trials = arguments.trials or list(scenarios.TRIALS)
+    if arguments.released_image and not arguments.next_image:
+        parser.error("--released-image needs --next-image")
+    if arguments.open and (arguments.outside or not arguments.trials):
+        parser.error("with --open, name the trials, and leave --outside out")
+    usual = [it for it, trial in scenarios.TRIALS.items() if trial.needs != "released_image"]
+    arguments.trials = arguments.trials or (["from-last-release"] if arguments.released_image else usual)
     for name in arguments.trials:
         if (needed := scenarios.TRIALS[name].needs) and not getattr(arguments, needed):
             parser.error(f"{name} needs --{needed.replace('_', '-')}")

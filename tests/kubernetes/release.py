@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import secrets
 import subprocess
 import time
@@ -31,11 +32,18 @@ OVERRIDES = {
 }
 
 
+def image_flags(image: str) -> list[str]:
+    repository, _, tag = image.rpartition(":")
+    return ["--set-string", f"image.repository={repository},image.tag={tag}"]
+
+
 class Release:
     def __init__(self, arguments: Namespace, folder: Path) -> None:
         self.arguments, self.folder = arguments, folder
         self.namespace = f"raftmq-test-{secrets.token_hex(3)}"
         self.domain = f"{self.namespace}.svc.cluster.local"
+        # What clients that start now sign with.
+        self.password = APPLICATION[1]
         self.environment = os.environ | {"PATH": f"{arguments.program.resolve().parent}:{os.environ['PATH']}"}
 
     def __enter__(self) -> Self:
@@ -52,7 +60,9 @@ class Release:
     def __exit__(self, *_: object) -> None:
         self.kubectl("delete", "namespace", self.namespace, "--wait=false")
 
-    def attempt(self, *command: str, text: str = "", folder: Path = PROJECT) -> subprocess.CompletedProcess[str]:
+    def attempt(
+        self, *command: str, text: str = "", folder: Path = PROJECT, limit_s: int = COMMAND_LIMIT_S
+    ) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             command,
             input=text,
@@ -60,12 +70,12 @@ class Release:
             env=self.environment,
             capture_output=True,
             text=True,
-            timeout=COMMAND_LIMIT_S,
+            timeout=limit_s,
             check=False,
         )
 
-    def execute(self, *command: str, text: str = "", folder: Path = PROJECT) -> str:
-        done = self.attempt(*command, text=text, folder=folder)
+    def execute(self, *command: str, text: str = "", folder: Path = PROJECT, limit_s: int = COMMAND_LIMIT_S) -> str:
+        done = self.attempt(*command, text=text, folder=folder, limit_s=limit_s)
         if done.returncode:
             raise SiteError(f"{' '.join(command)}: {done.stdout}{done.stderr}")
         return done.stdout
@@ -76,18 +86,34 @@ class Release:
     def get(self, *words: str) -> Any:
         return json.loads(self.kubectl("get", *words, "-o", "json"))
 
-    def admin(self, *words: str) -> str:
-        return self.kubectl("exec", f"{BROKERS}-0", "--", "raftmq", "admin", *words)
+    def admin(self, *words: str, text: str = "") -> str:
+        return self.kubectl("exec", "-i", f"{BROKERS}-0", "--", "raftmq", "admin", *words, text=text)
 
-    def follow(self, heading: str, block: int = 0, folder: Path = PROJECT) -> None:
+    def accepts(self, user: str, password: str) -> bool:
+        """Whether a name server takes this password, which it asks the brokers about."""
+        signed = ["env", f"RAFTMQ_ACCESS_KEY={user}", f"RAFTMQ_SECRET_KEY={password}", "raftmq", "admin", "topicList"]
+        done = self.attempt("kubectl", "exec", f"{BROKERS}-0", "--", *signed)
+        return "check signature failed" not in done.stderr
+
+    def servers_account(self) -> Any:
+        return json.loads(self.kubectl("exec", f"{BROKERS}-0", "--", "cat", "/etc/raftmq-secrets/cluster.json"))
+
+    def follow(self, heading: str, block: int = 0, folder: Path = PROJECT, limit_s: int = COMMAND_LIMIT_S) -> None:
         """Runs commands of the manual as they are printed."""
         commands = blocks(PAGE, heading)[block]
         announce(commands.strip())
-        self.execute("bash", "-euo", "pipefail", "-c", commands, folder=folder)
+        self.execute("bash", "-euo", "pipefail", "-c", commands, folder=folder, limit_s=limit_s)
 
-    def upgrade(self, *flags: str) -> subprocess.CompletedProcess[str]:
-        announce(f"helm upgrade {' '.join(flags)}")
-        return self.attempt("helm", "upgrade", "raftmq", CHART, "--reuse-values", *flags)
+    def upgrade(self, *flags: str, values: str = "--reuse-values") -> subprocess.CompletedProcess[str]:
+        announce(f"helm upgrade {values} {' '.join(flags)}")
+        return self.attempt("helm", "upgrade", "raftmq", CHART, values, *flags)
+
+    def released_chart(self) -> str:
+        """Takes the chart of the last release from the repository's history."""
+        commit = re.findall(r"^commit=(\w+)", (PROJECT / "tests/released/prepare").read_text(), re.MULTILINE)[0]
+        self.execute("git", "archive", "--prefix=released/", f"--output={self.folder}/released.tar", commit, CHART)
+        self.execute("tar", "-xf", "released.tar", folder=self.folder)
+        return str(self.folder / "released" / CHART)
 
     def install(self) -> None:
         self.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
@@ -99,9 +125,12 @@ class Release:
         self.kubectl("create", "-f", "-", text=json.dumps(archive))
         host = self.arguments.external_host
         external = {"external": {"enabled": True, "type": "NodePort", "hosts": [host]}} if host else {}
-        files = [f"{CHART}/values-production.yaml", "-", *(it.resolve() for it in self.arguments.values)]
+        chart = self.released_chart() if self.arguments.released_image else CHART
+        production = [] if self.arguments.open else [f"{chart}/values-production.yaml", "-"]
+        files = [*production, *(it.resolve() for it in self.arguments.values)]
         announce("helm install")
-        command = ["helm", "install", "raftmq", CHART, *(f"--values={it}" for it in files)]
+        command = ["helm", "install", "raftmq", chart, *(f"--values={it}" for it in files)]
+        command += image_flags(self.arguments.released_image) if self.arguments.released_image else []
         self.execute(*command, text=json.dumps(OVERRIDES | external))
         self.await_whole()
         user, password = APPLICATION

@@ -1,5 +1,7 @@
 """The trials, their limits, and the table of what the clients have seen."""
 
+import json
+import secrets
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -9,7 +11,8 @@ from pathlib import Path
 
 from applications import Applications
 from flows import Figures
-from release import BROKERS, MEMBERS, Release
+from release import BROKERS, COMMAND_LIMIT_S, MEMBERS, Release, image_flags
+from servers import APPLICATION
 from trials import announce
 from verdict import print_table
 from waiting import SiteError, within
@@ -59,11 +62,11 @@ def drain(release: Release) -> None:
 
 
 def new_image(release: Release) -> None:
-    repository, _, tag = release.arguments.next_image.rpartition(":")
+    tag = release.arguments.next_image.rpartition(":")[2]
     if release.get("statefulset", BROKERS)["spec"]["template"]["spec"]["containers"][0]["image"].endswith(f":{tag}"):
         release.execute("helm", "rollback", "raftmq", "1", "--wait")
     else:
-        succeed(release, "--set", f"image.repository={repository},image.tag={tag}", "--wait")
+        succeed(release, *image_flags(release.arguments.next_image), "--wait")
 
 
 def changed_key(release: Release) -> None:
@@ -100,6 +103,53 @@ def one_more_group(release: Release) -> None:
     if "retireBrokerGroup" not in release.upgrade("--set", f"groups={groups - 1}").stderr:
         raise SiteError("an upgrade that drops a group with messages was not refused")
     succeed(release, "--set", f"groups={groups}")
+
+
+def from_last_release(release: Release) -> None:
+    """There, back, and there again. Without accounts the chart asks for the clients each time."""
+    flags = [*image_flags(release.arguments.next_image), "--wait"]
+    clients = [{"ipBlock": {"cidr": "0.0.0.0/0"}}]
+    listed = ["--set-json", f"networkPolicy.clients={json.dumps(clients)}"] if release.arguments.open else []
+    for values in ("--reuse-values", "--reset-then-reuse-values") if listed else ():
+        expect_question(release, values, *flags)
+    succeed(release, *flags, *listed)
+    if not release.get("networkpolicies")["items"]:
+        raise SiteError("the upgraded release has no NetworkPolicy")
+    announce("helm rollback")
+    release.execute("helm", "rollback", "raftmq", "1", "--wait")
+    if listed:
+        expect_question(release, "--reset-then-reuse-values", "--no-hooks", *flags)
+    succeed(release, *flags, *listed)
+
+
+def expect_question(release: Release, values: str, *flags: str) -> None:
+    if "networkPolicy.clients" not in release.upgrade(*flags, values=values).stderr:
+        raise SiteError(f"an upgrade with {values} has not asked for the clients")
+
+
+def new_secret(release: Release) -> None:
+    former = release.servers_account()
+    release.follow("Replace the servers' secret", limit_s=3 * COMMAND_LIMIT_S)
+    expect_only(release, former["username"], former["password"], release.servers_account()["password"])
+
+
+def new_password(release: Release) -> None:
+    """The running clients keep the former password, and those of the next trial get the new one."""
+    release.password = secrets.token_hex()
+    keeping = ["-u", APPLICATION[0], "--keepOldPassword", "24h"]
+    release.admin("updateUser", "-c", "RaftCluster", *keeping, text=release.password)
+    # Longer than a gRPC port remembers an answer about a user.
+    time.sleep(2 * PLANNED_LIMIT_S)
+
+
+def drop_old_password(release: Release) -> None:
+    release.admin("updateUser", "-c", "RaftCluster", "-u", APPLICATION[0], "--dropOldPassword")
+    expect_only(release, *APPLICATION, release.password)
+
+
+def expect_only(release: Release, user: str, former: str, present: str) -> None:
+    if not within(GO_LIMIT_S, lambda: not release.accepts(user, former)) or not release.accepts(user, present):
+        raise SiteError(f"the new password of {user} is not the only valid one")
 
 
 def lose_one_volume(release: Release) -> None:
@@ -146,20 +196,29 @@ class Trial:
     is_planned: bool = False
     # The argument without which it cannot be played.
     needs: str | None = None
+    # Whether the next trial needs new clients.
+    ends_clients: bool = False
 
 
 planned = partial(Trial, limit_s=PLANNED_LIMIT_S, is_planned=True)
+# The dead connections to a silent node last 15 minutes.
+silent = partial(Trial, limit_s=SILENT_NODE_LIMIT_S, needs="node_command", ends_clients=True)
 TRIALS = {
+    # This is the first one, because the others need the present program.
+    "from-last-release": planned(from_last_release, needs="released_image"),
     "delete-leader": planned(delete_leader),
     "drain": planned(drain),
     "new-image": planned(new_image, needs="next_image"),
     "changed-key": planned(changed_key),
     "five-and-back": planned(five_and_back),
     "failed-upgrades": planned(failed_upgrades),
+    "new-secret": planned(new_secret),
+    "new-password": planned(new_password, ends_clients=True),
+    "drop-old-password": planned(drop_old_password),
     "lose-one-volume": Trial(lose_one_volume, PLANNED_LIMIT_S),
     "delete-all-pods": Trial(delete_all_pods, ALL_PODS_LIMIT_S),
-    "power": Trial(partial(silence_node, fault="off", healing="on"), SILENT_NODE_LIMIT_S, needs="node_command"),
-    "cable": Trial(partial(silence_node, fault="cut", healing="mend"), SILENT_NODE_LIMIT_S, needs="node_command"),
+    "power": silent(partial(silence_node, fault="off", healing="on")),
+    "cable": silent(partial(silence_node, fault="cut", healing="mend")),
     "recover": Trial(recover, None),
     "restore": Trial(restore, None),
     # This is the last one, because another group would hide the pauses of the first.
@@ -199,11 +258,11 @@ def cell(runs: list[Figures]) -> str:
 
 
 def series(names: list[str], runs: int) -> list[list[str]]:
-    """The trials that share their clients. New ones follow a silent node, whose dead connections last 15 minutes."""
+    """The trials that share their clients."""
     all_series: list[list[str]] = [[]]
     for name in (name for name in names for _ in range(runs)):
         all_series[-1].append(name)
-        all_series += [[]] if TRIALS[name].needs == "node_command" else []
+        all_series += [[]] if TRIALS[name].ends_clients else []
     return [it for it in all_series if it]
 
 

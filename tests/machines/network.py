@@ -22,6 +22,8 @@ NAME_SERVER_PORT, REMOTING_PORT, GRPC_PORT, METRICS_PORT = 9876, 10911, 8081, 55
 
 CLIENT_ADDRESS = "10.77.1.10"
 CLIENT_GATEWAY = "10.77.1.1"
+# The samples list only the members' subnet. This adds the clients' and the second site's.
+TRUST_LINE = "trustedNetworks=10.77.0.0/24,10.77.1.0/24,10.77.2.0/24"
 
 
 def at_all_members(port: int) -> str:

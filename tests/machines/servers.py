@@ -8,9 +8,11 @@ import subprocess
 from pathlib import Path
 
 from network import (
+    GATEWAY,
     METRICS_PORT,
     NAME_SERVER_PORT,
     REMOTING_PORT,
+    TRUST_LINE,
     WEST_ADDRESS,
     WEST_GATEWAY,
     WEST_MACHINES,
@@ -79,6 +81,11 @@ def as_service(without: str = "") -> list[str]:
     return ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--no-new-privs", *sets]
 
 
+def trusting(sample: str, line: str) -> str:
+    """Edits the sample's line, as an operator does."""
+    return re.sub(r"^trustedNetworks=.*", line, sample, flags=re.MULTILINE)
+
+
 def secure(program: str | Path, scratch: Path) -> Path:
     """Completes conf/secured below `scratch`, and lets this process's tools sign in. Returns the config."""
     etc, archive = scratch / "etc", scratch / "archive"
@@ -107,7 +114,9 @@ class Servers:
     def start(self) -> None:
         for machine in self.machines:
             if self.plan.mode not in HELD:
-                machine.start("namesrv", self.program, "namesrv", "-c", CONF / "namesrv.conf")
+                file = machine.folder / "namesrv.conf"
+                file.write_text(trusting((CONF / file.name).read_text(), TRUST_LINE))
+                machine.start("namesrv", self.program, "namesrv", "-c", file)
             self.start_member(machine)
             if self.plan.balanced:
                 start_balancer(machine)
@@ -146,11 +155,13 @@ class Servers:
         home.mkdir(parents=True, exist_ok=True)
         shutil.chown(home, "nobody")
         file = home / "broker.conf"
-        file.write_text("\n".join([*lines, *self.plan.settings, ""]))
+        # With accounts, only this process needs the key, for the metrics.
+        trust = f"trustedNetworks={GATEWAY},{WEST_GATEWAY}" if self.plan.mode == Mode.SECURED else TRUST_LINE
+        file.write_text("\n".join([trusting("\n".join(lines), trust), *self.plan.settings, ""]))
         return machine.start(name, *as_service(without), self.program, "broker", "-c", file, home=home)
 
-    def admin(self, line: str) -> str:
-        return execute(self.plan.program, "admin", *line.split(), "-n", at_all_members(NAME_SERVER_PORT))
+    def admin(self, line: str, text: str = "") -> str:
+        return execute(self.plan.program, "admin", *line.split(), "-n", at_all_members(NAME_SERVER_PORT), text=text)
 
     def create_topic(self, topic: str, ordered: bool = False) -> None:
         leader = f"{self.leader().address}:{REMOTING_PORT}"

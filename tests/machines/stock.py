@@ -64,6 +64,7 @@ class Clients(EventLogs):
     def __init__(self, machine: Machine, flows: list[Flow], is_secured: bool, *java_options: str) -> None:
         super().__init__({flow.topic: History() for flow in flows})
         self.machine, self.is_secured, self.java_options = machine, is_secured, java_options
+        self.processes: list[subprocess.Popen[bytes]] = []
         if is_secured:
             os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"] = APPLICATION
 
@@ -94,5 +95,10 @@ class Clients(EventLogs):
         require(f"{suite} sends", lambda: EVENT.search(self.machine.log(suite).read_bytes()))
 
     def start(self, name: str, *command: str | Path) -> None:
-        self.machine.start(name, *command)
+        self.processes.append(self.machine.start(name, *command))
         self.read_bytes[self.machine.log(name)] = 0
+
+    def stop(self) -> None:
+        for process in self.processes:
+            process.kill()
+            process.wait()
