@@ -9,6 +9,7 @@ use raftmq_protocol::credentials::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::needs::Need;
+use super::password::{Password, PreviousPassword};
 use super::policy::{Action, Decision, Rule, RuleError, winning_rule};
 
 /// The prefix of an ACL subject that names a user.
@@ -23,8 +24,9 @@ const DEFAULT: &str = "Default";
 /// A user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The secret key with which the user's clients sign requests.
-    pub secret: Secret,
+    pub password: Password,
+    /// The password before the last rotation. It may have expired: see [`Account::previous_at`].
+    pub previous: Option<PreviousPassword>,
     /// Whether the user is a super user, with all permissions.
     pub is_super: bool,
     /// Whether the account is enabled.
@@ -57,15 +59,40 @@ pub enum AccountError {
 
 /// An account as the log and snapshots hold it.
 #[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct StoredAccount {
     user: UserInfo,
     acl: AclInfo,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    previous_password: Option<StoredPrevious>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredPrevious {
+    password: Secret,
+    until_ms: i64,
 }
 
 impl Account {
     /// Returns an enabled user without rules.
     pub fn new(secret: Secret, is_super: bool) -> Account {
-        Account { secret, is_super, is_enabled: true, custom: Vec::new(), default: Vec::new() }
+        let (password, custom, default) = (Password::new(secret), Vec::new(), Vec::new());
+        Account { password, previous: None, is_super, is_enabled: true, custom, default }
+    }
+
+    /// Returns the previous password if it is valid at this time of the group's clock.
+    pub fn previous_at(&self, now_ms: i64) -> Option<&PreviousPassword> {
+        self.previous.as_ref().filter(|previous| now_ms < previous.until_ms)
+    }
+
+    /// Returns a copy that has `placeholder` instead of its passwords.
+    pub fn without_passwords(&self, placeholder: &str) -> Account {
+        Account {
+            password: Password::new(Secret::new(placeholder)),
+            previous: None,
+            ..self.clone()
+        }
     }
 
     /// Checks that the user has a permission from the given address. Each action of `need` is evaluated separately, so
@@ -111,7 +138,7 @@ impl Account {
     pub fn user_info(&self, name: &str) -> UserInfo {
         let text = |yes, one: &str, other: &str| Some(if yes { one } else { other }.to_owned());
         UserInfo {
-            password: Some(self.secret.clone()),
+            password: Some(self.password.secret().clone()),
             user_status: text(self.is_enabled, ENABLED, DISABLED),
             user_type: text(self.is_super, SUPER, NORMAL),
             username: name.to_owned(),
@@ -133,14 +160,17 @@ impl Account {
 
     /// Returns the account as JSON, without its secret.
     pub fn describe(&self, name: &str) -> String {
-        let secret = Secret::new(Secret::MASK);
-        String::from_utf8_lossy(&Account { secret, ..self.clone() }.encode(name)).into_owned()
+        String::from_utf8_lossy(&self.without_passwords(Secret::MASK).encode(name)).into_owned()
     }
 
     /// Returns the account as JSON.
     pub fn encode(&self, name: &str) -> Vec<u8> {
         let acl = self.acl_info(name).unwrap_or_default();
-        let stored = StoredAccount { user: self.user_info(name), acl };
+        let previous_password = self.previous.as_ref().map(|previous| StoredPrevious {
+            password: previous.password.secret().clone(),
+            until_ms: previous.until_ms,
+        });
+        let stored = StoredAccount { user: self.user_info(name), acl, previous_password };
         serde_json::to_vec(&stored).expect("an account has text keys only, which always encode")
     }
 
@@ -153,6 +183,10 @@ impl Account {
             serde_json::from_slice(json).map_err(|error| error.to_string())?;
         let secret = stored.user.password.clone().unwrap_or_default();
         let mut account = Account::new(secret, false);
+        account.previous = stored.previous_password.map(|previous| PreviousPassword {
+            password: Password::new(previous.password),
+            until_ms: previous.until_ms,
+        });
         account.set_kind(&stored.user).map_err(|error| error.to_string())?;
         for policy in &stored.acl.policies {
             let rules = policy.entries.iter().map(Rule::read).collect::<Result<_, _>>();
@@ -228,7 +262,11 @@ mod tests {
     fn an_acl_account_round_trips_with_its_rules() {
         let mut account = Account::new(Secret::new("s"), false);
         assert_eq!(Account::decode(&account.encode("u")).unwrap(), account);
+        assert!(!String::from_utf8(account.encode("u")).unwrap().contains("previous"));
         account.is_enabled = false;
+        let password = Password::new(Secret::new("former"));
+        account.previous = Some(PreviousPassword { password, until_ms: 7 });
+        assert!(!account.describe("u").contains("former"));
         let rule = Rule {
             resource: Resource::Prefix(ResourceKind::Topic, "shop".into()),
             actions: vec![Action::Pub],

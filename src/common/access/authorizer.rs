@@ -18,6 +18,7 @@ use raftmq_protocol::credentials::{Credentials, Secret, ServerCredentials};
 use super::account::{Account, subject};
 use super::accounts::Accounts;
 use super::needs::{self, Need, to_change_cluster};
+use super::password::{Password, PasswordId};
 use super::principal::Principal;
 
 /// The access control settings.
@@ -55,6 +56,10 @@ pub struct Caller {
     pub name: Option<Arc<str>>,
     /// Whether the caller is a super user.
     pub is_super: bool,
+    /// The password with which the user has signed, if that is known.
+    pub password: Option<PasswordId>,
+    /// When that password expires, if it is the previous one of a rotation.
+    pub valid_until_ms: Option<i64>,
     account: Option<Arc<Account>>,
 }
 
@@ -87,15 +92,16 @@ impl Denied {
 }
 
 impl Caller {
-    /// Returns a user with its account.
+    /// Returns a user who has signed with the current password of its account.
     pub fn user(name: &str, account: &Arc<Account>) -> Caller {
         let (name, is_super) = (Some(Arc::from(name)), account.is_super);
-        Caller { name, is_super, account: Some(Arc::clone(account)) }
+        let (password, account) = (Some(account.password.id()), Some(Arc::clone(account)));
+        Caller { name, is_super, password, valid_until_ms: None, account }
     }
 
     /// Returns the anonymous caller used when authentication is disabled.
     pub fn anybody() -> Caller {
-        Caller { name: None, is_super: true, account: None }
+        Caller { is_super: true, ..Caller::default() }
     }
 
     /// Returns the user's account as JSON, without its secret.
@@ -129,7 +135,8 @@ impl Authorizer {
         accounts.get(name).is_none().then_some((name, self.first_user.as_ref()?))
     }
 
-    /// Authenticates and authorizes a request from the address `from`.
+    /// Authenticates and authorizes a request from the address `from`, for a server without the group's clock. It
+    /// therefore accepts no previous password.
     ///
     /// # Errors
     /// When authentication or authorization fails.
@@ -139,23 +146,28 @@ impl Authorizer {
         command: &RemotingCommand,
         from: IpAddr,
     ) -> Result<Caller, Denied> {
-        let caller = self.signer(accounts, command)?;
+        let caller = self.signer(accounts, command, || i64::MAX)?;
         if self.needs_rights(command.code) {
             self.check_request(&caller, command, from)?;
         }
         Ok(caller)
     }
 
-    /// Authenticates the sender of a request, if the request needs a signature.
+    /// Authenticates the sender of a request, if the request needs a signature. `now_ms` reads the group's clock.
     ///
     /// # Errors
     /// When authentication fails.
-    pub fn signer(&self, accounts: &Accounts, command: &RemotingCommand) -> Result<Caller, Denied> {
+    pub fn signer(
+        &self,
+        accounts: &Accounts,
+        command: &RemotingCommand,
+        now_ms: impl FnOnce() -> i64,
+    ) -> Result<Caller, Denied> {
         if !self.needs_signature(command.code) {
             return Ok(Caller { is_super: !self.options.authenticates, ..Caller::default() });
         }
         let name = command.ext_fields.get(signature::ACCESS_KEY).filter(|name| !name.is_empty());
-        self.identify(accounts, name, |account| signature::is_signed_with(command, &account.secret))
+        self.identify(accounts, name, now_ms, |it| signature::is_signed_with(command, it.secret()))
     }
 
     /// Returns whether requests with this code have to be signed.
@@ -173,20 +185,25 @@ impl Authorizer {
     /// Returns the cluster's internal user if it signed the request. Needs no stored accounts.
     pub fn own_signer(&self, command: &RemotingCommand) -> Option<Caller> {
         let name = command.ext_fields.get(signature::ACCESS_KEY)?;
-        self.own_user(name, |account| signature::is_signed_with(command, &account.secret))
+        self.own_user(name, |it| signature::is_signed_with(command, it.secret()))
+    }
+
+    /// Returns whether a user name and a password are the servers' credentials.
+    pub fn are_own(&self, name: &str, password: PasswordId) -> bool {
+        self.own_user(name, |it| it.id() == password).is_some()
     }
 
     fn is_own(&self, name: &str) -> bool {
         self.options.own.as_ref().is_some_and(|own| own.signing.access_key == name)
     }
 
-    fn own_user(&self, name: &str, signed: impl Fn(&Account) -> bool) -> Option<Caller> {
-        let account = self.own.iter().find(|account| self.is_own(name) && signed(account))?;
+    fn own_user(&self, name: &str, signed: impl Fn(&Password) -> bool) -> Option<Caller> {
+        let account = self.own.iter().find(|it| self.is_own(name) && signed(&it.password))?;
         Some(Caller::user(name, account))
     }
 
-    /// Looks up a user who was authenticated earlier or by another server. `was_super` distinguishes the cluster's
-    /// internal user from an account of the same name.
+    /// Looks up a user whom another server has authenticated without saying by which password. `was_super`
+    /// distinguishes the cluster's internal user from an account of the same name.
     ///
     /// # Errors
     /// When the user is gone or disabled.
@@ -199,6 +216,43 @@ impl Authorizer {
         match self.own_user(name, |_| was_super) {
             Some(own) => Ok(own),
             None => self.of_accounts(accounts, name),
+        }
+    }
+
+    /// Like [`Authorizer::vouched`], if `signed` can tell the password that the other server has accepted.
+    ///
+    /// # Errors
+    /// When the user is gone or disabled, or that password is not valid.
+    pub fn vouched_with_password(
+        &self,
+        accounts: &Accounts,
+        name: &str,
+        now_ms: impl FnOnce() -> i64,
+        signed: impl Fn(&Password) -> bool,
+    ) -> Result<Caller, Denied> {
+        self.identify(accounts, Some(name), now_ms, signed).or_else(|denied| {
+            // The servers' files may give the initial user different passwords.
+            let first = self.first_user(accounts).filter(|(first, _)| *first == name);
+            first.map(|(_, account)| Caller::user(name, account)).ok_or(denied)
+        })
+    }
+
+    /// Returns a caller who was authenticated earlier, with its account as it is now.
+    ///
+    /// # Errors
+    /// When the user is gone or disabled, or its password is not valid any more.
+    pub fn renewed(
+        &self,
+        accounts: &Accounts,
+        caller: &Caller,
+        now_ms: impl FnOnce() -> i64,
+    ) -> Result<Caller, Denied> {
+        match (&caller.name, caller.password) {
+            (None, _) => Ok(caller.clone()),
+            (Some(name), None) => self.vouched(accounts, name, caller.is_super),
+            (Some(name), Some(id)) => {
+                self.identify(accounts, Some(name), now_ms, |it| it.id() == id)
+            }
         }
     }
 
@@ -226,15 +280,16 @@ impl Authorizer {
             return Ok(());
         }
         let cluster = self.options.cluster.as_str();
-        let needs =
-            needs::of(command, cluster).map_err(|error| Denied::forbidden(error.to_string()))?;
+        let needs = needs::of(command, cluster, caller.name.as_deref())
+            .map_err(|error| Denied::forbidden(error.to_string()))?;
         match needs {
             Some(needs) => self.check(caller, &needs, from),
             None => self.check(caller, &[to_change_cluster(cluster)], from),
         }
     }
 
-    /// Authenticates the named user. `signed` verifies the signature against the account's secret.
+    /// Authenticates the named user. `signed` verifies the signature against a password. The clock is read only for a
+    /// previous password.
     ///
     /// # Errors
     /// When authentication fails.
@@ -242,20 +297,31 @@ impl Authorizer {
         &self,
         accounts: &Accounts,
         name: Option<&str>,
-        signed: impl Fn(&Account) -> bool,
+        now_ms: impl FnOnce() -> i64,
+        signed: impl Fn(&Password) -> bool,
     ) -> Result<Caller, Denied> {
         let Some(name) = name else {
             let remark =
                 "the request is not signed: give the client an access key and a secret key";
             return Err(Denied::unknown(remark));
         };
-        let has_signed = |caller: &Caller| caller.account.as_deref().is_some_and(&signed);
-        let known = match self.own_user(name, &signed) {
+        let wrong = || Denied::unknown("check signature failed.");
+        let caller = match self.own_user(name, &signed) {
             Some(own) => return Ok(own),
-            None if self.is_own(name) => self.of_accounts(accounts, name).ok(),
-            None => Some(self.of_accounts(accounts, name)?),
+            None if self.is_own(name) => self.of_accounts(accounts, name).map_err(|_| wrong())?,
+            None => self.of_accounts(accounts, name)?,
         };
-        known.filter(has_signed).ok_or_else(|| Denied::unknown("check signature failed."))
+        let account = caller.account.as_deref().ok_or_else(wrong)?;
+        if signed(&account.password) {
+            return Ok(caller);
+        }
+        let previous =
+            account.previous.as_ref().filter(|it| signed(&it.password)).ok_or_else(wrong)?;
+        if account.previous_at(now_ms()).is_none() {
+            return Err(Denied::unknown("check signature failed. The old password has expired."));
+        }
+        let (password, valid_until_ms) = (Some(previous.password.id()), Some(previous.until_ms));
+        Ok(Caller { password, valid_until_ms, ..caller })
     }
 
     fn of_accounts(&self, accounts: &Accounts, name: &str) -> Result<Caller, Denied> {
@@ -284,6 +350,7 @@ mod tests {
     use raftmq_protocol::code::request;
 
     use super::*;
+    use crate::PreviousPassword;
     use crate::policy::Rule;
 
     fn authorizer() -> Authorizer {
@@ -395,5 +462,35 @@ mod tests {
                 .unwrap()
                 .is_super
         );
+    }
+
+    #[test]
+    fn a_previous_password_is_valid_until_its_end_also_for_an_earlier_caller() {
+        let signer = |accounts: &Accounts, secret: &str, now_ms| {
+            let mut command = RemotingCommand::request(request::SEND_MESSAGE);
+            signature::sign(&mut command, &Credentials::new("ann", secret));
+            authorizer().signer(accounts, &command, || now_ms)
+        };
+        let (mut accounts, new) = (accounts(), Account::new(Secret::new("new"), false));
+        let earlier = signer(&accounts, "a", 0).unwrap();
+        let previous = PreviousPassword { password: Password::new(Secret::new("a")), until_ms: 10 };
+        accounts.set("ann", Some(Account { previous: Some(previous), ..new.clone() }));
+        assert_eq!(signer(&accounts, "new", 10).unwrap().valid_until_ms, None);
+        assert_eq!(signer(&accounts, "a", 9).unwrap().valid_until_ms, Some(10));
+        assert!(signer(&accounts, "a", 10).is_err() && signer(&accounts, "b", 0).is_err());
+        assert!(authorizer().renewed(&accounts, &earlier, || 9).is_ok());
+        assert!(authorizer().renewed(&accounts, &earlier, || 10).is_err());
+        accounts.set("ann", Some(new));
+        assert!(authorizer().renewed(&accounts, &earlier, || 0).is_err());
+    }
+
+    #[test]
+    fn another_server_cannot_vouch_for_a_password_that_an_account_lacks() {
+        let vouched = |name, secret| {
+            let id = Password::new(Secret::new(secret)).id();
+            authorizer().vouched_with_password(&accounts(), name, || 0, |it| it.id() == id).is_ok()
+        };
+        assert!(vouched("ann", "a") && vouched("broker", "b") && vouched("first", "other"));
+        assert!(!vouched("ann", "other") && !vouched("broker", "other"));
     }
 }

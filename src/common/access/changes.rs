@@ -6,6 +6,7 @@ use raftmq_protocol::body::{AclInfo, UserInfo};
 use raftmq_protocol::credentials::Secret;
 
 use super::account::{Account, AccountError};
+use super::password::{Password, PreviousPassword};
 use super::policy::{Resource, Rule};
 
 /// The longest name of a user, in bytes.
@@ -31,6 +32,12 @@ pub enum ChangeError {
     /// The secret cannot be used.
     #[error("a user's password has 1 to {SECRET_BYTES_MAX} bytes")]
     Secret,
+    /// A rotation is under way.
+    #[error(
+        "the user has two valid passwords already: move its clients to the newer one, and run updateUser \
+         --dropOldPassword first"
+    )]
+    ThirdPassword,
     /// The request has no rule.
     #[error("the request has no rule")]
     NoRule,
@@ -60,7 +67,8 @@ pub fn create_user(name: &str, info: &UserInfo) -> Result<Account, ChangeError> 
     Ok(account)
 }
 
-/// Returns the account with an updated password, type or status. Fields that the request omits are unchanged.
+/// Returns the account with an updated password, type or status. Fields that the request omits are unchanged. A
+/// password in the request becomes the only valid one.
 ///
 /// # Errors
 /// When the password cannot be used, or the type or status does not exist.
@@ -68,9 +76,47 @@ pub fn update_user(known: &Account, info: &UserInfo) -> Result<Account, ChangeEr
     let mut account = known.clone();
     account.set_kind(info)?;
     if let Some(secret) = usable(info.password.as_ref())? {
-        account.secret = secret;
+        (account.password, account.previous) = (Password::new(secret), None);
     }
     Ok(account)
+}
+
+/// Like [`update_user`], but the replaced password stays valid until `until_ms`. If the user has the new password
+/// already, only the end of a valid previous one moves, so the change can be repeated.
+///
+/// # Errors
+/// As for [`update_user`], and when the change would end a valid password.
+pub fn rotate_password(
+    known: &Account,
+    info: &UserInfo,
+    now_ms: i64,
+    until_ms: i64,
+) -> Result<Account, ChangeError> {
+    usable(info.password.as_ref())?.ok_or(ChangeError::Secret)?;
+    let account = update_user(known, info)?;
+    let valid = [Some(&known.password), known.previous_at(now_ms).map(|it| &it.password)];
+    let mut replaced = valid.into_iter().flatten().filter(|it| **it != account.password).cloned();
+    match (replaced.next(), replaced.next()) {
+        (password, None) => {
+            let previous = password.map(|password| PreviousPassword { password, until_ms });
+            Ok(Account { previous, ..account })
+        }
+        _ => Err(ChangeError::ThirdPassword),
+    }
+}
+
+/// Returns the account with this previous password, for a copy from another group.
+///
+/// # Errors
+/// When the password cannot be used.
+pub fn with_previous(
+    account: Account,
+    secret: &Secret,
+    until_ms: i64,
+) -> Result<Account, ChangeError> {
+    let password = Password::new(usable(Some(secret))?.ok_or(ChangeError::Secret)?);
+    let previous = Some(PreviousPassword { password, until_ms });
+    Ok(Account { previous: previous.filter(|it| it.password != account.password), ..account })
 }
 
 /// Returns the account with the rules added. An existing rule for the same resource is replaced.
@@ -160,9 +206,9 @@ mod tests {
         assert!(!account.is_super && account.is_enabled);
         let kind = UserInfo { user_type: Some("Super".into()), ..UserInfo::default() };
         let changed = update_user(&account, &kind).unwrap();
-        assert!(changed.is_super && changed.secret == account.secret);
+        assert!(changed.is_super && changed.password == account.password);
         let changed = update_user(&changed, &user("two")).unwrap();
-        assert!(changed.is_super && changed.secret.expose() == "two");
+        assert!(changed.is_super && changed.password.secret().expose() == "two");
         for name in ["", "a b", "a:b", "a,b", &"u".repeat(256)] {
             assert_eq!(create_user(name, &user("one")), Err(ChangeError::Name), "{name}");
         }
@@ -188,5 +234,34 @@ mod tests {
         let many: Vec<String> = (0..=RULES_MAX).map(|i| format!("Topic:{i}")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
         assert_eq!(add_rules(&account, &rules(&many, None)), Err(ChangeError::Rules));
+    }
+
+    #[test]
+    fn a_rotation_can_be_repeated_or_reversed_and_never_ends_a_valid_password() {
+        let rotate = |known: &Account, password, now_ms| {
+            rotate_password(known, &user(password), now_ms, now_ms + 10)
+        };
+        let passwords = |account: Account| {
+            let previous = account
+                .previous
+                .map(|it| format!(" {} {}", it.password.secret().expose(), it.until_ms));
+            account.password.secret().expose().to_owned() + &previous.unwrap_or_default()
+        };
+        let rotated = rotate(&create_user("u", &user("one")).unwrap(), "two", 0).unwrap();
+        for (password, now_ms, expected) in [
+            ("two", 0, Ok("two one 10")),
+            ("two", 9, Ok("two one 19")),
+            ("two", 10, Ok("two")),
+            ("one", 5, Ok("one two 15")),
+            ("three", 9, Err(ChangeError::ThirdPassword)),
+            ("three", 10, Ok("three two 20")),
+            ("", 0, Err(ChangeError::Secret)),
+        ] {
+            let found = rotate(&rotated, password, now_ms).map(passwords);
+            assert_eq!(found, expected.map(str::to_owned), "{password} at {now_ms}");
+        }
+        for (password, expected) in [("two", "two"), ("three", "three"), ("", "two one 10")] {
+            assert_eq!(passwords(update_user(&rotated, &user(password)).unwrap()), expected);
+        }
     }
 }

@@ -6,6 +6,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`account`], `accounts` | one user with its permissions, and all users of a group |
+//! | `password` | a user's password, and the previous one during a rotation |
 //! | `policy` | a rule: which actions on which resources, from where |
 //! | [`gateway_rules`] | rules for the names of MQTT and AMQP |
 //! | [`changes`] | what operators change about users and rules |
@@ -28,6 +29,7 @@ pub mod authorizer;
 pub mod changes;
 pub mod gateway_rules;
 mod needs;
+mod password;
 mod policy;
 pub mod principal;
 pub mod quota;
@@ -36,5 +38,6 @@ pub use account::Account;
 pub use accounts::Accounts;
 pub use authorizer::{Authorizer, Caller, Denied};
 pub use needs::{Need, Needs};
+pub use password::{Password, PasswordId, PreviousPassword};
 pub use policy::{Action, Decision, Resource, ResourceKind, Rule};
 pub use principal::{Principal, Reading};

@@ -18,6 +18,7 @@ use raftmq_protocol::names::{self, RETRY_PREFIX};
 use raftmq_protocol::requests::{self, Access, Body, Query, Right};
 use smallvec::SmallVec;
 
+use super::account::user_of;
 use super::policy::{Action, ResourceKind};
 
 pub(super) const PUB: &[Action] = &[Action::Pub];
@@ -58,18 +59,21 @@ impl std::fmt::Display for Need<'_> {
 struct PermissionCollector<'a> {
     command: &'a RemotingCommand,
     cluster: &'a str,
+    /// The user who asks.
+    user: Option<&'a str>,
     needs: Needs<'a>,
 }
 
-/// Returns the permissions that a request needs, or `None` if it is not in the permission table.
+/// Returns the permissions that a request of `user` needs, or `None` if it is not in the permission table.
 ///
 /// # Errors
 /// When the body that names the resources cannot be parsed.
 pub fn of<'a>(
     command: &'a RemotingCommand,
     cluster: &'a str,
+    user: Option<&'a str>,
 ) -> Result<Option<Needs<'a>>, BodyError> {
-    let mut gather = PermissionCollector { command, cluster, needs: Needs::new() };
+    let mut gather = PermissionCollector { command, cluster, user, needs: Needs::new() };
     let Some(row) = requests::row(command.code) else { return Ok(None) };
     row.rights.iter().try_for_each(|right| gather.right(*right))?;
     Ok(Some(gather.needs))
@@ -83,6 +87,7 @@ fn actions(access: Access) -> &'static [Action] {
         Access::Update => UPDATE,
         Access::Delete => DELETE,
         Access::Get => GET,
+        Access::List => LIST,
         Access::SubOrGet => SUB_OR_GET,
         Access::SubOrUpdate => SUB_OR_UPDATE,
         Access::AnyUse => ANY_USE,
@@ -119,6 +124,10 @@ impl<'a> PermissionCollector<'a> {
             }
             Right::Consumes(group, access) => {
                 self.consumes(self.field(group), self.field("topic"), actions(access))
+            }
+            Right::ReadUser => self.reads_account(self.named("username")),
+            Right::ReadRules => {
+                self.reads_account(self.named("subject").and_then(|it| user_of(it).ok()))
             }
             Right::ListTopics => self.all(ResourceKind::Topic, LIST),
             Right::ListGroups => self.all(ResourceKind::Group, LIST),
@@ -237,6 +246,13 @@ impl<'a> PermissionCollector<'a> {
         self.need(ResourceKind::Cluster, cluster_name(self.cluster), actions);
     }
 
+    /// Requires the permission to read the account of a user. A user needs none for its own.
+    fn reads_account(&mut self, of: Option<&str>) {
+        if of.is_none() || of != self.user {
+            self.cluster(LIST);
+        }
+    }
+
     fn all(&mut self, kind: ResourceKind, actions: &'static [Action]) {
         self.need(kind, None, actions);
     }
@@ -288,7 +304,7 @@ mod tests {
     use super::*;
 
     fn needs(command: &RemotingCommand) -> Vec<String> {
-        let needs = of(command, "c").unwrap().unwrap();
+        let needs = of(command, "c", Some("ann")).unwrap().unwrap();
         let text = |need: &Need<'_>| {
             let actions: Vec<&str> = need.actions.iter().map(|action| action.name()).collect();
             format!("{need} {}", actions.join("|"))
@@ -347,5 +363,26 @@ mod tests {
         assert_eq!(list, ["Topic:* List"]);
         let register = needs(&RemotingCommand::request(request::REGISTER_BROKER));
         assert_eq!(register, ["Cluster:c Update"]);
+    }
+
+    #[test]
+    fn only_the_accounts_of_other_users_need_list_on_the_cluster() {
+        let about = |code, name: &str| {
+            needs(&with(code, &[("username", name), ("subject", &format!("User:{name}"))]))
+        };
+        for code in [request::AUTH_GET_USER, request::AUTH_GET_ACL] {
+            assert!(about(code, "ann").is_empty());
+            for other in ["bob", "Ann", ""] {
+                assert_eq!(about(code, other), ["Cluster:c List"], "{other}");
+            }
+        }
+        for code in [
+            request::AUTH_LIST_USER,
+            request::AUTH_LIST_ACL,
+            request::GET_AUDIT_LOG,
+            request::GET_USER_CONNECTIONS,
+        ] {
+            assert_eq!(about(code, "ann"), ["Cluster:c List"]);
+        }
     }
 }

@@ -12,6 +12,11 @@ pub const MAY_BE_RENEWED: &str = "mayBeRenewed";
 pub const USER: &str = "raftUser";
 /// The client address of the user on whose behalf a request is sent, without a port.
 pub const USER_ADDRESS: &str = "raftUserAddress";
+/// In a POP for a gRPC client: the text that the client has signed. With it, the broker can tell whether the client's
+/// password is still valid when a message arrives.
+pub const USER_SIGNED_TEXT: &str = "raftUserSignedText";
+/// The client's signature of [`USER_SIGNED_TEXT`].
+pub const USER_SIGNATURE: &str = "raftUserSignature";
 /// In the response to `CHECK_ACCESS`: this broker has authentication disabled, so its accounts cannot be trusted.
 pub const IS_OPEN: &str = "isOpen";
 /// In `CHECK_ACCESS` for a gRPC call: the name of the method that the client has called.

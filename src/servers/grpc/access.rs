@@ -18,7 +18,8 @@ use raftmq_net::access_question;
 use raftmq_net::remoting::RemotingCommand;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::front_end::{
-    ACCOUNTS_ELSEWHERE, CLIENT_ADDRESS, GRPC_METHOD, IS_OPEN, USER, USER_ADDRESS,
+    ACCOUNTS_ELSEWHERE, CLIENT_ADDRESS, GRPC_METHOD, IS_OPEN, USER, USER_ADDRESS, USER_SIGNATURE,
+    USER_SIGNED_TEXT,
 };
 use raftmq_protocol::json_limits::TEXT_BYTES_MAX;
 use tokio::time::Instant;
@@ -73,6 +74,16 @@ pub struct ClientIdentity {
     /// The user and its address. Set if a broker with accounts must check the user's permissions on the messages that
     /// the request touches. The name of a client that has not signed is empty, which such a broker refuses.
     user: Option<(String, IpAddr)>,
+}
+
+impl CallSignature {
+    /// Adds the signature to a request that may wait, so that the broker notices if the password becomes invalid.
+    pub fn attach_to(&self, ask: Ask) -> Ask {
+        match self.signature.is_empty() {
+            true => ask,
+            false => ask.with(USER_SIGNED_TEXT, &self.text).with(USER_SIGNATURE, &self.signature),
+        }
+    }
 }
 
 impl ClientIdentity {

@@ -86,7 +86,7 @@ impl Guard {
         }
         let is_signed = signature::is_signed(command);
         if options.authenticates {
-            let denied = self.authorizer.signer(&Accounts::default(), command).err();
+            let denied = self.authorizer.signer(&Accounts::default(), command, || i64::MAX).err();
             let denied = denied.filter(|_| !is_signed)?;
             return Some(Err(RequestError::new(denied.code, denied.remark)));
         }

@@ -106,8 +106,14 @@ fn describe(command: &Command) -> (String, String) {
         Kind::UpsertGroup(group) | Kind::CreateGroupIfAbsent(group) => {
             format!("{} {}", group.group, String::from_utf8_lossy(&group.config_json))
         }
-        Kind::SetAccount(set) if set.account_json.is_some() => format!("{} is set", set.user),
-        Kind::SetAccount(set) => format!("{} is removed", set.user),
+        Kind::SetAccount(set) => match (&set.account_json, &set.previous_password) {
+            (None, _) => format!("{} is removed", set.user),
+            (_, None) => format!("{} is set", set.user),
+            (_, Some(kept)) => {
+                let until = raftmq_maintenance::restore::time_text(kept.until_ms);
+                format!("{} is set, and its old password is valid until {until}", set.user)
+            }
+        },
         Kind::NoteChange(note) => {
             format!(
                 "{} of {} by {:?} from {}",
@@ -124,7 +130,7 @@ fn describe(command: &Command) -> (String, String) {
 
 #[cfg(test)]
 mod tests {
-    use raftmq_state_machine::state::command::SetAccount;
+    use raftmq_state_machine::state::command::{KeptPassword, SetAccount};
 
     use super::*;
 
@@ -133,7 +139,17 @@ mod tests {
         let words = |command: Command| <[String; 2]>::from(describe(&command)).join(" ");
         assert_eq!(words(Command::delete_topic("Orders")), "DeleteTopic topic: \"Orders\"");
         let account_json = Some(br#"{"password":"secret"}"#.to_vec());
-        let set = SetAccount { changes: 0, user: "ada".to_owned(), account_json };
-        assert_eq!(words(Kind::SetAccount(set).into()), "SetAccount ada is set");
+        let set = SetAccount {
+            changes: 0,
+            user: "ada".to_owned(),
+            account_json,
+            previous_password: None,
+        };
+        assert_eq!(words(Kind::SetAccount(set.clone()).into()), "SetAccount ada is set");
+        let previous_password = Some(KeptPassword { password: "secret".to_owned(), until_ms: 0 });
+        assert_eq!(
+            words(Kind::SetAccount(SetAccount { previous_password, ..set }).into()),
+            "SetAccount ada is set, and its old password is valid until 1970-01-01T00:00:00.000Z"
+        );
     }
 }

@@ -208,6 +208,8 @@ bugs! {
     ServesWhileStalled = "serves-while-stalled",
     /// A pull fails at a message whose MQTT topic is denied, instead of skipping it.
     StopsAtDeniedMessage = "stops-at-denied-message",
+    /// A request that has waited is answered under the rights that it had when it arrived.
+    KeepsRightsWhileWaiting = "keeps-rights-while-waiting",
     /// The right to an AMQP queue opens all of its messages, wherever they were published.
     ReadsByQueue = "reads-by-queue",
     /// A direct reply needs a rule for its server-named queue.

@@ -39,3 +39,22 @@ pub struct ChangeRecord {
     /// The new value; empty if the resource was deleted.
     pub after: String,
 }
+
+/// How the description of an account begins if its passwords have changed.
+const PASSWORD_CHANGE: &str = r#"{"password":""#;
+
+impl ChangeRecord {
+    /// Adds to the JSON of an account what has happened to its passwords. It comes first, because long texts are cut.
+    #[doc(hidden)]
+    pub fn with_password_change(account: &str, change: &str) -> String {
+        debug_assert!(!change.contains(['"', '\\']), "the text needs no escapes");
+        format!(r#"{PASSWORD_CHANGE}{change}",{}"#, account.trim_start_matches('{'))
+    }
+
+    /// Removes what [`ChangeRecord::with_password_change`] has added.
+    #[doc(hidden)]
+    pub fn without_password_change(text: &str) -> String {
+        let rest = text.strip_prefix(PASSWORD_CHANGE).and_then(|it| it.split_once(r#"","#));
+        rest.map_or_else(|| text.to_owned(), |(_, rest)| format!("{{{rest}"))
+    }
+}

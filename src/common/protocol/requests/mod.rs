@@ -84,6 +84,10 @@ pub enum Right {
     GroupIfNamed(&'static str, Access),
     /// A consumer group, and the field `topic` as a topic that it consumes.
     Consumes(&'static str, Access),
+    /// `List` on the cluster, unless the field `username` names the user who asks.
+    ReadUser,
+    /// Likewise for the field `subject`.
+    ReadRules,
     ListTopics,
     ListGroups,
     /// The resources that the body names.
@@ -101,6 +105,7 @@ pub enum Access {
     Update,
     Delete,
     Get,
+    List,
     SubOrGet,
     SubOrUpdate,
     AnyUse,

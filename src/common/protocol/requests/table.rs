@@ -3,7 +3,7 @@
 //! compile.
 //!
 //! The rights are RocketMQ's, and stricter for lite pull (361) and group updates (200), which need none in some of its
-//! versions.
+//! versions, and for reading users and their rules, which needs only `Get` there.
 
 use super::{Access::*, Body, HandledBy, Handler, Limit, Purpose, Right, Right::*, Row};
 
@@ -97,13 +97,13 @@ requests! {
         AUTH_CREATE_USER = 3001: Leader, Change, Json, [Cluster(Update)];
         AUTH_UPDATE_USER = 3002: Leader, Change, Json, [Cluster(Update)];
         AUTH_DELETE_USER = 3003: Leader, Change, Json, [Cluster(Update)];
-        AUTH_GET_USER = 3004: Leader, Other, Json, [Cluster(Get)];
-        AUTH_LIST_USER = 3005: Leader, Other, Json, [Cluster(Get)];
+        AUTH_GET_USER = 3004: Leader, Other, Json, [ReadUser];
+        AUTH_LIST_USER = 3005: Leader, Other, Json, [Cluster(List)];
         AUTH_CREATE_ACL = 3006: Leader, Change, Json, [Cluster(Update)];
         AUTH_UPDATE_ACL = 3007: Leader, Change, Json, [Cluster(Update)];
         AUTH_DELETE_ACL = 3008: Leader, Change, Json, [Cluster(Update)];
-        AUTH_GET_ACL = 3009: Leader, Other, Json, [Cluster(Get)];
-        AUTH_LIST_ACL = 3010: Leader, Other, Json, [Cluster(Get)];
+        AUTH_GET_ACL = 3009: Leader, Other, Json, [ReadRules];
+        AUTH_LIST_ACL = 3010: Leader, Other, Json, [Cluster(List)];
         /// raftmq extension: requests a member's role, term, leader and progress. No fields. The response body is
         /// [`crate::body::RaftStatus`] as JSON. Served locally by every member.
         RAFT_STATUS = 9001: Anyone, Status, Json, [Cluster(Get)];
@@ -123,7 +123,7 @@ requests! {
         CHECK_ACCESS = 9005: Anyone, Other, Messages, [Cluster(Update)];
         /// raftmq extension: reads the audit log, starting at record number `from`. The response body is
         /// [`crate::body::AuditLog`].
-        GET_AUDIT_LOG = 9006: Leader, Other, Json, [Cluster(Get)];
+        GET_AUDIT_LOG = 9006: Leader, Other, Json, [Cluster(List)];
         /// raftmq extension: a member or name server sends the leader an audit record for a change that is not part of
         /// the replicated state.
         NOTE_CHANGE = 9007: Leader, Other, Json, [Cluster(Update)];
@@ -158,6 +158,13 @@ requests! {
         /// raftmq extension: `member` asks to hold `raftGroupAddress`, which is not the leader's, or to go on holding
         /// it (`isHolder`). The response has `isGranted`, and the `holder` if that is another follower.
         LEASE_GROUP_ADDRESS = 9048: Leader, Other, Json, [Cluster(Update)];
+        /// raftmq extension: like [`AUTH_UPDATE_USER`], and the replaced password stays valid for `keepMs`. Zero ends
+        /// an old password. The body is a [`crate::body::UserDetails`]. With an old password in it, the user gets that
+        /// one, and is created if necessary. The response has `untilMs` while an old password is valid.
+        ROTATE_PASSWORD = 9050: Leader, Change, Json, [Cluster(Update)];
+        /// raftmq extension: asks a member who signs as `username`. The response body is a
+        /// [`crate::body::UserConnections`].
+        GET_USER_CONNECTIONS = 9051: Anyone, Other, Json, [Cluster(List)];
         POP_MESSAGE = 200_050: Leader, Traffic, Json, [Consumes("consumerGroup", Sub)];
         ACK_MESSAGE = 200_051: Leader, Other, Json, [Consumes("consumerGroup", Sub)];
         PEEK_MESSAGE = 200_052: Leader, Other, Json, [Consumes("consumerGroup", Sub)];

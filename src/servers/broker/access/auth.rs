@@ -6,22 +6,28 @@
 //! Invariant: a request's sender fields are trusted only if a super user signed it, or authentication is off. A
 //! rejected request costs no more than the signature check, and leaves no state behind.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use raftmq_access::quota::ASKED_BY;
-use raftmq_access::{Caller, Denied, Principal};
-use raftmq_net::remoting::RemotingCommand;
+use raftmq_access::{Accounts, Caller, Denied, Password, PasswordId, Principal};
+use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_net::request_limits::{self, OverLimit};
-use raftmq_protocol::front_end::{USER, USER_ADDRESS};
+use raftmq_protocol::code::request;
+use raftmq_protocol::front_end::{USER, USER_ADDRESS, USER_SIGNATURE, USER_SIGNED_TEXT};
 use raftmq_protocol::requests::Purpose;
 use tokio::time::Instant;
 
 use super::AccessControl;
+use super::refusal_log::Attempt;
+use super::seen_users::Source;
 use crate::member::forward;
 use crate::request::answer::Failure;
+use crate::request::long_names::whole_topic;
 
 /// Request field: whether the original sender of a forwarded request is a super user.
 const IS_SUPER: &str = "raftSuperUser";
+/// Request field: the [`PasswordId`] of the password with which the original sender has signed.
+pub(super) const PASSWORD_ID: &str = "raftPasswordId";
 
 /// The user who sent a request, as seen by the request handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +46,8 @@ pub struct Admitted {
     pub from: IpAddr,
     /// Whether another server verified the user's signature and sent the request on the user's behalf.
     pub is_vouched_for: bool,
+    /// The number of account changes that the decision has taken into account.
+    pub accounts_version: u64,
 }
 
 /// Why a request is rejected.
@@ -53,13 +61,55 @@ pub enum Refused {
 
 impl Admitted {
     /// Returns the identity of a request that the user signed and sent directly.
-    pub fn signed_by(caller: Caller, from: IpAddr) -> Admitted {
-        Admitted { caller, from, is_vouched_for: false }
+    pub fn signed_by(caller: Caller, from: IpAddr, accounts_version: u64) -> Admitted {
+        Admitted { caller, from, is_vouched_for: false, accounts_version }
     }
 
     /// Returns the principal used to authorize access to the messages that the request refers to.
     pub fn principal(&self, access: &AccessControl, code: i32) -> Principal {
         access.authorizer.principal(&self.caller, code, self.from)
+    }
+
+    /// Authorizes a consumer's request again, which may have waited, and returns its principal as of now.
+    ///
+    /// Call it after reading messages, and before they have any effect. The log orders accounts and messages, so even a
+    /// lagging member has then applied every revocation that preceded one of those messages.
+    pub fn consumer_now(
+        &self,
+        access: &AccessControl,
+        code: i32,
+        (group, topic): (&str, &str),
+    ) -> Result<Principal, Failure> {
+        inject_bug!(KeepsRightsWhileWaiting => return Ok(self.principal(access, code)));
+        let (member, authorizer) = (&access.member, &access.authorizer);
+        let is_unchanged = || {
+            member.view.with_state(|state| state.accounts().changes()) <= self.accounts_version
+                && self.caller.valid_until_ms.is_none_or(|end_ms| access.now_ms() < end_ms)
+        };
+        if self.caller.name.is_none() || is_unchanged() {
+            return Ok(self.principal(access, code));
+        }
+        let attempt = Attempt::of(self.caller.name.as_deref(), self.from, code);
+        let refuse = |denied| access.note_refusal(attempt, denied);
+        let caller = authorizer.renewed(&member.accounts(), &self.caller, || access.now_ms());
+        let caller = caller.map_err(refuse)?;
+        if authorizer.needs_rights(code) {
+            let request = RemotingCommand::request(code)
+                .with_ext("consumerGroup", group)
+                .with_ext("topic", &*whole_topic(&member.view, topic));
+            authorizer.check_request(&caller, &request, self.from).map_err(refuse)?;
+        }
+        Ok(authorizer.principal(&caller, code, self.from))
+    }
+
+    /// Returns whether an answer may name other users, whatever request it belongs to.
+    pub fn may_list_users(&self, access: &AccessControl) -> bool {
+        let (authorizer, code) = (&access.authorizer, request::AUTH_LIST_USER);
+        let list = RemotingCommand::request(code);
+        !authorizer.needs_signature(code)
+            || (self.caller.name.is_some()
+                && (!authorizer.needs_rights(code)
+                    || authorizer.check_request(&self.caller, &list, self.from).is_ok()))
     }
 }
 
@@ -78,46 +128,91 @@ impl From<Denied> for Failure {
     }
 }
 
-/// Logs at startup if this broker accepts remote clients without authentication.
+/// Logs at startup if this broker serves other machines without authentication.
 pub fn log_if_unauthenticated(access: &AccessControl) {
     let config = &access.member.config;
-    if !access.authorizer.authenticates() && !config.bind_address.is_loopback() {
+    if !access.authorizer.authenticates()
+        && !config.bind_address.is_loopback()
+        && !config.trusted_networks.is_empty()
+    {
         tracing::info!(
-            bind_address = %config.bind_address,
-            "clients need no account: whoever reaches this broker may read and change everything; see \
+            "clients need no account: this machine and those in trustedNetworks may read and change everything; see \
              docs/deploy/security.md"
         );
     }
 }
 
-/// Authenticates and authorizes a request from `peer` against this member's accounts.
+/// Authenticates and authorizes a request from `peer` against this member's accounts. `source` is its connection,
+/// unless another member records that.
 pub fn authorize(
     access: &AccessControl,
     command: &RemotingCommand,
-    peer: IpAddr,
+    peer: SocketAddr,
+    source: Option<Source>,
 ) -> Result<Admitted, Refused> {
-    let (authorizer, mut admitted) =
-        (&access.authorizer, Admitted::signed_by(Caller::anybody(), peer));
+    let authorizer = &access.authorizer;
     if !authorizer.authenticates() {
         request_limits::check(command)?;
-        return Ok(admitted);
+        return Ok(Admitted::signed_by(Caller::anybody(), peer.ip(), 0));
     }
     let accounts = access.member.accounts();
-    let refuse = |from| move |denied| access.note_refusal(from, command.code, denied);
-    admitted.caller = authorizer.signer(&accounts, command).map_err(refuse(peer))?;
+    let refuse =
+        |user, from, denied| access.note_refusal(Attempt::of(user, from, command.code), denied);
+    let signer = authorizer.signer(&accounts, command, || access.now_ms());
+    let signer = signer
+        .map_err(|it| refuse(command.ext_fields.get(signature::ACCESS_KEY), peer.ip(), it))?;
     request_limits::check(command)?;
+    let mut admitted = Admitted::signed_by(signer, peer.ip(), accounts.changes());
     if admitted.caller.is_super
         && let Some((user, from)) = vouched_for(command)
     {
-        let caller = authorizer.vouched(&accounts, user, sender(command).is_super);
-        admitted = Admitted { caller: caller.map_err(refuse(from))?, from, is_vouched_for: true };
+        let caller = vouched(access, &accounts, command, user);
+        let caller = caller.map_err(|denied| refuse(Some(user), from, denied))?;
+        admitted = Admitted { caller, from, is_vouched_for: true, ..admitted };
     }
+    note_use(access, &admitted, source.map(|source| (source, peer)));
     if authorizer.needs_rights(command.code) {
         let Admitted { caller, from, .. } = &admitted;
-        authorizer.check_request(caller, command, *from).map_err(refuse(*from))?;
+        let checked = authorizer.check_request(caller, command, *from);
+        checked.map_err(|denied| refuse(caller.name.as_deref(), *from, denied))?;
     }
-    access.seen_users.note(&admitted.caller);
     Ok(admitted)
+}
+
+/// Looks up the user for whom another server has sent a request. Servers of an earlier release name no password.
+fn vouched(
+    access: &AccessControl,
+    accounts: &Accounts,
+    command: &RemotingCommand,
+    user: &str,
+) -> Result<Caller, Denied> {
+    let (fields, authorizer) = (&command.ext_fields, &access.authorizer);
+    let by_password = |signed: &dyn Fn(&Password) -> bool| {
+        authorizer.vouched_with_password(accounts, user, || access.now_ms(), signed)
+    };
+    if let Some(id) = password_id(command) {
+        by_password(&|password| password.id() == id)
+    } else if let Some((text, signed)) =
+        fields.get(USER_SIGNED_TEXT).zip(fields.get(USER_SIGNATURE))
+    {
+        by_password(&|it| signature::is_text_signed_with(text.as_bytes(), signed, it.secret()))
+    } else {
+        authorizer.vouched(accounts, user, sender(command).is_super)
+    }
+}
+
+/// Reads the field [`PASSWORD_ID`].
+pub(super) fn password_id(command: &RemotingCommand) -> Option<PasswordId> {
+    command.ext_fields.get(PASSWORD_ID)?.parse().ok().map(PasswordId)
+}
+
+/// Records that a user has signed a request. The connection of a server that vouches for it is not the user's.
+pub(super) fn note_use(
+    access: &AccessControl,
+    admitted: &Admitted,
+    client: Option<(Source, SocketAddr)>,
+) {
+    access.seen_users.note(&admitted.caller, client.filter(|_| !admitted.is_vouched_for));
 }
 
 /// Removes the fields that only a server of the cluster may set, if a client has sent the request.
@@ -177,12 +272,15 @@ pub fn sent_by(command: &mut RemotingCommand, Admitted { caller, from, .. }: &Ad
         command.ext_fields.insert(USER, &**name);
         command.ext_fields.insert(USER_ADDRESS, from.to_string());
         command.ext_fields.insert(IS_SUPER, caller.is_super);
+        if let Some(PasswordId(id)) = caller.password {
+            command.ext_fields.insert(PASSWORD_ID, id);
+        }
     }
 }
 
 /// Removes the sender fields from a request.
 pub fn forget_sender(command: &mut RemotingCommand) {
-    for field in [USER, USER_ADDRESS, IS_SUPER] {
+    for field in [USER, USER_ADDRESS, IS_SUPER, PASSWORD_ID, USER_SIGNED_TEXT, USER_SIGNATURE] {
         command.ext_fields.remove(field);
     }
 }
@@ -194,11 +292,18 @@ pub fn sender(command: &RemotingCommand) -> Sender<'_> {
 }
 
 impl AccessControl {
-    /// Counts and logs the refusal of a request with this code.
-    pub fn note_refusal(&self, from: IpAddr, code: i32, denied: Denied) -> Denied {
+    /// Counts and logs a refusal.
+    pub fn note_refusal(&self, attempt: Attempt<'_>, denied: Denied) -> Denied {
         self.member.stats.denied.count(1, 0);
-        self.denied_log.note(from, code, &denied);
+        let is_user =
+            self.member.accounts().get(attempt.user).is_some() || self.seen_users.has(attempt.user);
+        self.refusal_log.note(attempt, is_user, &denied.remark);
         denied
+    }
+
+    /// Returns the time by which previous passwords expire: the group's, which no single wrong clock decides.
+    pub fn now_ms(&self) -> i64 {
+        self.member.replica.now_ms()
     }
 }
 
@@ -234,10 +339,12 @@ mod tests {
 
         let ann = Caller::user("ann", &Arc::new(Account::new(Secret::new("secret"), false)));
         let mut command = claimed.clone();
-        sent_by(&mut command, &Admitted::signed_by(ann, client));
+        sent_by(&mut command, &Admitted::signed_by(ann.clone(), client, 0));
+        assert_eq!(password_id(&command), ann.password);
         assert_eq!(vouched_for(&command), Some(("ann", client)));
         assert_eq!(sender(&command), Sender { user: Some("ann"), is_super: false });
-        sent_by(&mut command, &Admitted::signed_by(Caller::anybody(), client));
+        sent_by(&mut command, &Admitted::signed_by(Caller::anybody(), client, 0));
+        assert_eq!(password_id(&command), None);
         assert_eq!(sender(&command), Sender { user: None, is_super: false });
     }
 }

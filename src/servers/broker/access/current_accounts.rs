@@ -7,23 +7,25 @@
 //! Invariant: an account change takes effect on every member within [`TRUSTED_FOR`]. The only exception is for
 //! membership and status requests while no leader is reachable, which is when operators need them.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use raftmq_access::{Account, Caller};
+use raftmq_access::{Account, Caller, Password};
 use raftmq_net::access_question::{self, Questions};
 use raftmq_net::remoting::frame::{self, FrameLimits};
 use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_protocol::code::response;
 use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, IS_OPEN, USER, USER_ADDRESS};
-use raftmq_protocol::requests::Purpose;
+use raftmq_protocol::requests::{self, Handler, Purpose};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::AccessControl;
-use super::auth::{self, Admitted, Refused};
+use super::auth::{self, Admitted, PASSWORD_ID, Refused};
+use super::refusal_log::Attempt;
+use super::seen_users::Source;
 use crate::member::forward::lead_or_forward;
 use crate::member::{Member, follower_read};
 use crate::request::answer::{Failure, Outcome, success, success_with};
@@ -36,6 +38,10 @@ const CONFIRM_PERIOD: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// `CHECK_ACCESS` response field: another server sent the checked request on behalf of the user in the response.
 const IS_VOUCHED_FOR: &str = "isVouchedFor";
+/// `CHECK_ACCESS` response field: see [`Admitted::accounts_version`].
+const ACCOUNTS_VERSION: &str = "accountsVersion";
+/// `CHECK_ACCESS` response field: see [`Caller::valid_until_ms`].
+const VALID_UNTIL_MS: &str = "validUntilMs";
 
 /// How current a member's accounts are.
 #[derive(Default)]
@@ -86,22 +92,24 @@ pub fn can_authorize_locally(access: &AccessControl, command: &RemotingCommand) 
 pub async fn authorize_at_leader(
     access: &AccessControl,
     command: &RemotingCommand,
-    peer: IpAddr,
+    peer: SocketAddr,
+    source: Source,
 ) -> Result<Admitted, Failure> {
     let _room = access.current_accounts.questions.take(command).map_err(Failure::unavailable)?;
-    let answer = match answer(access, &access_question::about(command, peer)).await {
+    let answer = match answer(access, &access_question::about(command, peer.ip())).await {
         Ok(answer) => answer,
         Err(failure) => RemotingCommand::error(failure.code, failure.remark),
     };
     let remark = answer.remark.as_deref().unwrap_or_default();
     match answer.code {
-        response::SUCCESS => admitted_by(&answer)
+        response::SUCCESS => admitted_by(&access.member, &answer)
+            .inspect(|admitted| auth::note_use(access, admitted, Some((source, peer))))
             .ok_or_else(|| stale_accounts_error("the leader's answer names no user")),
         response::NO_PERMISSION | response::INVALID_PARAMETER => {
             Err(Failure::new(answer.code, remark))
         }
         _ if Purpose::of(command.code) == Purpose::Status => {
-            Ok(auth::authorize(access, command, peer)?)
+            Ok(auth::authorize(access, command, peer, Some(source))?)
         }
         _ => Err(stale_accounts_error(remark)),
     }
@@ -118,10 +126,16 @@ fn knows_no_leader(member: &Member) -> bool {
 }
 
 /// Returns the user of a request that the leader has authorized.
-fn admitted_by(answer: &RemotingCommand) -> Option<Admitted> {
+fn admitted_by(member: &Member, answer: &RemotingCommand) -> Option<Admitted> {
     let (fields, account) = (&answer.ext_fields, Arc::new(Account::decode(&answer.body).ok()?));
+    let mut caller = Caller::user(fields.get(USER)?, &account);
+    caller.password = auth::password_id(answer);
+    caller.valid_until_ms = fields.get_i64(VALID_UNTIL_MS).ok()?;
+    // A leader of an earlier release does not tell its version, which is at least this member's.
+    let version = fields.get(ACCOUNTS_VERSION).and_then(|it| it.parse().ok());
     Some(Admitted {
-        caller: Caller::user(fields.get(USER)?, &account),
+        caller,
+        accounts_version: version.unwrap_or_else(|| member.accounts().changes()),
         from: fields.get(USER_ADDRESS)?.parse().ok()?,
         is_vouched_for: fields.get(IS_VOUCHED_FOR) == Some("true"),
     })
@@ -151,8 +165,20 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
     let fields = &question.ext_fields;
     let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;
     let checked = checked(question)?;
+    let with_port = fields.get("clientAddress").and_then(|it| it.parse::<SocketAddr>().ok());
+    let from = SocketAddr::new(from, with_port.map_or(0, |it| it.port()));
     let judged = match fields.get("signedText") {
-        None => auth::authorize(access, &checked, from),
+        None => {
+            // A member that asks records its client's connection itself.
+            let handler = requests::row(checked.code).map(|row| row.handler);
+            let is_of_name_server = matches!(handler, Some(Handler::NameServer(_)));
+            auth::authorize(
+                access,
+                &checked,
+                from,
+                is_of_name_server.then_some(Source::NameServer(from)),
+            )
+        }
         // A new group would accept the first user's original secret, and refuse all other users.
         Some(_) if is_new_in_its_cluster(access) => {
             let remark = "this group has no accounts yet: run addBrokerGroup, or ask another group";
@@ -160,26 +186,47 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
             return Ok(refusal.with_ext(ACCOUNTS_ELSEWHERE, true));
         }
         Some(text) => {
-            let user = fields.get("user").filter(|user| !user.is_empty());
-            authorize_grpc_call(access, user, (text, fields.require("signature")?), &checked, from)
+            let attempt = Attempt {
+                user: fields.get("user").unwrap_or_default(),
+                from: from.ip(),
+                request: fields.get("grpcMethod").unwrap_or("gRPC"),
+            };
+            authorize_grpc_call(
+                access,
+                attempt,
+                (text, fields.require("signature")?),
+                &checked,
+                from,
+            )
         }
     };
     match judged {
-        Ok(Admitted { caller, from, is_vouched_for }) => {
-            Ok(match (caller.describe(), &caller.name) {
-                (Some(account), Some(user)) => success_with(account)
-                    .with_ext(USER, &**user)
-                    .with_ext(USER_ADDRESS, from.to_string())
-                    .with_ext(IS_VOUCHED_FOR, is_vouched_for),
-                _ => success(),
-            })
-        }
+        Ok(admitted) => Ok(approval(&admitted)),
         Err(Refused::Denied(denied)) => {
             let refusal = RemotingCommand::error(response::NO_PERMISSION, denied.remark);
             Ok(refusal.with_ext("isUnknown", denied.is_unknown))
         }
         Err(over_limit) => Err(over_limit.into()),
     }
+}
+
+/// Builds the answer that [`admitted_by`] reads.
+fn approval(
+    Admitted { caller, from, is_vouched_for, accounts_version }: &Admitted,
+) -> RemotingCommand {
+    let (Some(account), Some(user)) = (caller.describe(), &caller.name) else { return success() };
+    let mut answer = success_with(account)
+        .with_ext(USER, &**user)
+        .with_ext(USER_ADDRESS, from.to_string())
+        .with_ext(IS_VOUCHED_FOR, *is_vouched_for)
+        .with_ext(ACCOUNTS_VERSION, *accounts_version);
+    if let Some(id) = caller.password {
+        answer.ext_fields.insert(PASSWORD_ID, id.0);
+    }
+    if let Some(end_ms) = caller.valid_until_ms {
+        answer.ext_fields.insert(VALID_UNTIL_MS, end_ms);
+    }
+    answer
 }
 
 fn is_new_in_its_cluster(AccessControl { member, authorizer, .. }: &AccessControl) -> bool {
@@ -200,19 +247,20 @@ fn unreadable(what: &str) -> Failure {
 
 fn authorize_grpc_call(
     access: &AccessControl,
-    user: Option<&str>,
+    attempt: Attempt<'_>,
     (text, signature): (&str, &str),
     checked: &RemotingCommand,
-    from: IpAddr,
+    from: SocketAddr,
 ) -> Result<Admitted, Refused> {
-    let signed = |account: &Account| {
-        signature::is_text_signed_with(text.as_bytes(), signature, &account.secret)
-    };
-    let refuse = |denied| access.note_refusal(from, checked.code, denied);
+    let signed =
+        |it: &Password| signature::is_text_signed_with(text.as_bytes(), signature, it.secret());
+    let refuse = |denied| access.note_refusal(attempt, denied);
+    let (accounts, user) =
+        (access.member.accounts(), Some(attempt.user).filter(|it| !it.is_empty()));
     let caller =
-        access.authorizer.identify(&access.member.accounts(), user, signed).map_err(refuse)?;
+        access.authorizer.identify(&accounts, user, || access.now_ms(), signed).map_err(refuse)?;
     raftmq_net::request_limits::check(checked)?;
-    access.authorizer.check_request(&caller, checked, from).map_err(refuse)?;
-    access.seen_users.note(&caller);
-    Ok(Admitted::signed_by(caller, from))
+    access.seen_users.note(&caller, Some((Source::Grpc(from), from)));
+    access.authorizer.check_request(&caller, checked, from.ip()).map_err(refuse)?;
+    Ok(Admitted::signed_by(caller, from.ip(), accounts.changes()))
 }

@@ -8,14 +8,17 @@ use raftmq_access::quota::{Allowance, Quotas};
 use raftmq_config::BrokerConfig;
 
 use self::current_accounts::CurrentAccounts;
-use self::seen_callers::{DeniedLog, SeenUsers};
+use self::refusal_log::RefusalLog;
+use self::seen_users::SeenUsers;
 use crate::member::Member;
 
 pub mod audit;
 pub mod auth;
 pub mod current_accounts;
+pub mod refusal_log;
 pub mod rights;
-pub mod seen_callers;
+pub mod seen_users;
+pub mod user_connections;
 
 /// The state with which a broker admits or rejects requests.
 pub struct AccessControl {
@@ -26,10 +29,10 @@ pub struct AccessControl {
     pub current_accounts: CurrentAccounts,
     /// Per-client rate limits.
     pub quotas: Quotas,
-    /// The users who have signed a request.
+    /// Who signs as which user.
     pub seen_users: SeenUsers,
     /// Rate-limits log lines about denied requests.
-    pub denied_log: DeniedLog,
+    refusal_log: RefusalLog,
 }
 
 impl AccessControl {
@@ -40,7 +43,7 @@ impl AccessControl {
             current_accounts: CurrentAccounts::default(),
             quotas: quotas(config),
             seen_users: SeenUsers::default(),
-            denied_log: DeniedLog::default(),
+            refusal_log: RefusalLog::default(),
             member,
         }
     }

@@ -193,8 +193,8 @@ pub(super) struct Tables<C> {
     connections: HashMap<u64, Groups>,
     /// The most recent connection of each producer, by client id.
     channels: HashMap<String, Arc<C>>,
-    /// The authenticated user of each connection, and whether it was a super user at the time.
-    users: HashMap<u64, (Arc<str>, bool)>,
+    /// The authenticated user of each connection, as it was when it last signed.
+    users: HashMap<u64, Caller>,
 }
 
 #[derive(Default)]
@@ -324,13 +324,13 @@ impl<C: ClientChannel> ClientManager<C> {
 
     /// Records a connection's authenticated user, whose permissions decide what the broker may push to it.
     pub fn signed_by(&self, channel_id: u64, caller: &Caller) {
-        if let Some(name) = &caller.name {
-            self.tables.lock().users.insert(channel_id, (Arc::clone(name), caller.is_super));
+        if caller.name.is_some() {
+            self.tables.lock().users.insert(channel_id, caller.clone());
         }
     }
 
-    /// The user of a connection, and whether it was a super user when it signed.
-    pub fn user_of(&self, channel_id: u64) -> Option<(Arc<str>, bool)> {
+    /// The user of a connection, as it was when it last signed.
+    pub fn user_of(&self, channel_id: u64) -> Option<Caller> {
         self.tables.lock().users.get(&channel_id).cloned()
     }
 
@@ -532,7 +532,7 @@ impl<C: ClientChannel> Tables<C> {
 
     fn bind_producer_channel(&mut self, client_id: &str, channel: &Arc<C>) -> bool {
         let id = channel.id();
-        let user = |id| self.users.get(&id).map(|(name, _)| name);
+        let user = |id| self.users.get(&id).map(|caller| &caller.name);
         match self.channels.get(client_id) {
             Some(known) if known.id() == id => return true,
             // Otherwise another user could intercept the replies to that client's requests.

@@ -62,17 +62,29 @@ impl Clients {
         }
     }
 
+    /// Returns whether this member knows that the user of a connection is gone or disabled, or its password invalid.
+    pub fn is_revoked(&self, connection: &Connection) -> bool {
+        self.manager.user_of(connection.id()).is_some_and(|signer| {
+            let AccessControl { authorizer, member, .. } = &*self.access;
+            self.access.has_current_accounts()
+                && authorizer.renewed(&member.accounts(), &signer, || self.access.now_ms()).is_err()
+        })
+    }
+
     /// Returns the current principal of a connection's client, to authorize a broker-initiated push. `code` is the
-    /// request that needs the same permissions. Returns `None` if the user is gone, or this member's accounts are
-    /// stale.
+    /// request that needs the same permissions. Returns `None` if the user is gone, its password is not valid any
+    /// more, or this member's accounts are stale.
     pub fn principal_on(&self, connection: &Connection, code: i32) -> Option<Principal> {
         let known = self.manager.user_of(connection.id());
-        let Some((name, was_super)) = known else { return Some(Principal::UNRESTRICTED) };
+        let Some(signer) = known else { return Some(Principal::UNRESTRICTED) };
         if !self.member.serving() && !self.access.has_current_accounts() {
             return None;
         }
-        let caller =
-            self.access.authorizer.vouched(&self.member.accounts(), &name, was_super).ok()?;
+        let caller = self
+            .access
+            .authorizer
+            .renewed(&self.member.accounts(), &signer, || self.access.now_ms())
+            .ok()?;
         Some(self.access.authorizer.principal(&caller, code, connection.peer_addr().ip()))
     }
 }

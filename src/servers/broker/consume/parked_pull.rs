@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use raftmq_access::Principal;
 use raftmq_net::remoting::Responder;
 use raftmq_state_machine::FetchLimits;
 use raftmq_state_machine::traffic::GroupTraffic;
@@ -10,6 +9,7 @@ use tokio::time::Instant;
 
 use super::catch_up::Reader;
 use super::commits::OffsetKey;
+use crate::access::auth::Admitted;
 use crate::clients::filter::Filter;
 
 /// A pull that has passed all checks and is not answered yet.
@@ -17,7 +17,9 @@ pub struct Pull {
     /// Only the responder is kept: the whole request would keep the read buffer in which it arrived.
     pub(super) responder: Responder,
     pub(super) connection_id: u64,
-    pub(super) principal: Principal,
+    pub(super) admitted: Admitted,
+    /// The request code.
+    pub(super) code: i32,
     pub(super) topic: String,
     pub(super) queue_id: i32,
     /// The offset at which the next scan starts, past the messages already filtered out.

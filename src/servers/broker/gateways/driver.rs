@@ -28,6 +28,7 @@ use super::host::BrokerHost;
 use super::link::{Event, Pipe};
 use super::{Gateways, Shared};
 use crate::access::AccessControl;
+use crate::access::seen_users::Source;
 use crate::member::propose::WritePermit;
 use crate::member::{Identity, Member};
 
@@ -305,8 +306,13 @@ impl<'a> Driver<'a> {
             }
             if is_last {
                 self.pipes.remove(&connection);
+                self.forget_user(connection);
             }
         }
+    }
+
+    fn forget_user(&self, connection: ConnectionId) {
+        self.gateways.access.seen_users.closed(Source::Gateway(self.gateway, connection));
     }
 
     #[cfg(madsim)]
@@ -319,6 +325,7 @@ impl<'a> Driver<'a> {
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
         self.shared.inbox.close();
+        self.pipes.keys().for_each(|id| self.forget_user(*id));
         // Take the state machine out to break a reference cycle: its host holds the gateways.
         if let Some(machine) = self.shared.machine.lock().take() {
             self.pipes.iter().for_each(|(id, pipe)| pipe.put(machine.shutdown_notice(*id), true));

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use raftmq_access::{Account, Caller, Denied, Principal, gateway_rules};
-use raftmq_gateway::{Batch, Host, Permission, Pools, Refusal, StoredMessage, User};
+use raftmq_gateway::{Batch, ConnectionId, Host, Permission, Pools, Refusal, StoredMessage, User};
 use raftmq_grpc::plain_body;
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::gateway::{FORMER_USER_ROWS, Gateway, Target};
@@ -20,6 +20,8 @@ use raftmq_state_machine::{FetchLimits, FetchStatus};
 use tokio::time::Instant;
 
 use super::Gateways;
+use crate::access::refusal_log::Attempt;
+use crate::access::seen_users::Source;
 use crate::policy::admission::{Origin, Sent};
 use crate::policy::message_size::check_body;
 use crate::policy::permissions::Permissions;
@@ -46,15 +48,22 @@ fn quota_name(user: &User) -> String {
 }
 
 impl BrokerHost {
+    fn caller(&self, user: &User) -> Result<Caller, Denied> {
+        let (access, name) = (&self.gateways.access, Some(&*user.name).filter(|it| !it.is_empty()));
+        access.authorizer.identify(
+            &access.member.accounts(),
+            name,
+            || access.now_ms(),
+            |password| {
+                user.password
+                    .as_ref()
+                    .is_none_or(|it| are_equal(it, password.secret().expose().as_bytes()))
+            },
+        )
+    }
+
     fn principal(&self, user: &User) -> Result<Principal, Denied> {
-        let (authorizer, accounts) =
-            (&self.gateways.access.authorizer, self.gateways.member.accounts());
-        let name = Some(&*user.name).filter(|name| !name.is_empty());
-        let caller = authorizer.identify(&accounts, name, |account| {
-            user.password
-                .as_ref()
-                .is_none_or(|it| are_equal(it, account.secret.expose().as_bytes()))
-        })?;
+        let (authorizer, caller) = (&self.gateways.access.authorizer, self.caller(user)?);
         // Use the relay request code, so that whitelisted remoting requests grant nothing here.
         Ok(authorizer.principal(&caller, request::RELAY_CONNECTION, user.address.ip()))
     }
@@ -121,7 +130,9 @@ impl Host for BrokerHost {
     }
 
     fn accounts_version(&self) -> u64 {
-        self.gateways.member.accounts().changes()
+        let (accounts, now_ms) = (self.gateways.member.accounts(), self.now_ms());
+        let rotating = accounts.iter().filter(|(_, it)| it.previous_at(now_ms).is_some()).count();
+        accounts.changes() << 32 | rotating as u64
     }
 
     fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String> {
@@ -144,10 +155,22 @@ impl Host for BrokerHost {
         checked.map_err(|denied| denied.remark)
     }
 
+    fn note_sign_in(&self, id: ConnectionId, user: &User) {
+        if self.has_accounts()
+            && let Ok(mut caller) = self.caller(user)
+        {
+            caller.password.take_if(|_| user.password.is_none());
+            let source = Source::Gateway(self.gateway, id);
+            self.gateways.access.seen_users.note(&caller, Some((source, user.address)));
+        }
+    }
+
     fn note_denied(&self, user: &User, reason: &str) {
-        let remark = format!("{}: {}", self.gateway.name(), reason.escape_debug());
+        let remark = reason.to_owned();
         let denied = Denied { code: response::NO_PERMISSION, remark, is_unknown: false };
-        self.gateways.access.note_refusal(user.address.ip(), request::RELAY_CONNECTION, denied);
+        let attempt =
+            Attempt { user: &user.name, from: user.address.ip(), request: self.gateway.name() };
+        self.gateways.access.note_refusal(attempt, denied);
     }
 
     fn count_denied_message(&self) {

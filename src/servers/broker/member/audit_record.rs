@@ -5,6 +5,8 @@
 use std::net::SocketAddr;
 
 use raftmq_access::{Account, account};
+use raftmq_maintenance::restore::time_text;
+use raftmq_protocol::body::ChangeRecord;
 use raftmq_state_machine::GroupView;
 use raftmq_state_machine::state::audit::AuditRecord;
 use raftmq_state_machine::state::{Command, CommittedOffset, Kind, StoredSettings};
@@ -134,14 +136,33 @@ fn change(view: &GroupView, command: &Command) -> Option<Change> {
         },
         Kind::SetAccount(set) => {
             let known = view.with_state(|state| state.accounts().get(&set.user).cloned());
-            let after = set.account_json.as_deref().and_then(|json| Account::decode(json).ok());
+            let describe = |after: Account| {
+                let described = after.describe(&set.user);
+                match known.as_ref().and_then(|known| password_change(known, &after)) {
+                    Some(change) => ChangeRecord::with_password_change(&described, &change),
+                    None => described,
+                }
+            };
             Change {
                 resource: account::subject(&set.user),
                 before: known.as_ref().map(|known| known.describe(&set.user)),
-                after: after.map(|after| after.describe(&set.user)),
+                after: set.account().ok().flatten().map(describe),
             }
         }
         _ => return None,
+    })
+}
+
+/// Says how the passwords of a user change, without revealing anything of them.
+fn password_change(before: &Account, after: &Account) -> Option<String> {
+    let kept = after.previous.as_ref();
+    let kept = kept.map(|it| format!("the old one is valid until {}", time_text(it.until_ms)));
+    Some(match (before.password == after.password, kept) {
+        (false, None) => "changed".to_owned(),
+        (false, Some(kept)) => format!("changed; {kept}"),
+        (true, _) if before.previous == after.previous => return None,
+        (true, None) => "the old one is dropped".to_owned(),
+        (true, Some(kept)) => kept,
     })
 }
 

@@ -6,7 +6,6 @@ use crate::request::answer::Failure;
 
 /// Rejects a request that needs a higher level than the group has. The response names the request as `what`. Members of
 /// an earlier version do not know the request, and refuse it with the same code.
-#[cfg_attr(not(test), expect(dead_code, reason = "no feature is above `LEVEL_FLOOR` yet"))]
 pub fn require(group_level: u32, needed: u32, what: &str) -> Result<(), Failure> {
     if group_level >= needed {
         return Ok(());

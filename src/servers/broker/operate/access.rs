@@ -1,4 +1,4 @@
-//! Admin requests for users and ACLs (3001 to 3010), and for the audit log (9006).
+//! Admin requests for users and ACLs (3001 to 3010, 9050), and for the audit log (9006).
 //!
 //! mqadmin sends each change to every member of a cluster, and a group's leader executes all the duplicates. Changes
 //! are therefore idempotent.
@@ -6,17 +6,20 @@
 //! Invariant: only a super user makes super users, changes them, or reads passwords.
 
 use raftmq_access::changes::{self, ChangeError, USERS_MAX};
-use raftmq_access::{Account, Rule, account, gateway_rules};
+use raftmq_access::{Account, Caller, Rule, account, gateway_rules};
 use raftmq_net::remoting::RemotingCommand;
-use raftmq_protocol::body::{AclInfo, AuditLog, ChangeRecord, PolicyInfo, UserInfo};
+use raftmq_protocol::body::{
+    AclInfo, AuditLog, ChangeRecord, OldPassword, PolicyInfo, UserDetails, UserInfo,
+};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
-use raftmq_state_machine::state::Command;
+use raftmq_protocol::gateway::report::Report;
 use raftmq_state_machine::state::audit::AuditRecord;
+use raftmq_state_machine::state::{Command, level};
 
 use crate::access::AccessControl;
 use crate::access::auth::{Sender, sender};
-use crate::member::Member;
+use crate::member::{Member, feature_level};
 use crate::request::answer::{Failure, Outcome, success, success_json, success_with};
 use crate::request::fields::{body, named};
 
@@ -24,6 +27,8 @@ use crate::request::fields::{body, named};
 const TRIES: usize = 5;
 /// Maximum number of records in a response.
 const RECORDS_MAX: usize = 1_000;
+/// How long an old password may be kept, in days.
+const KEPT_DAYS_MAX: i64 = 365;
 
 impl From<ChangeError> for Failure {
     fn from(error: ChangeError) -> Failure {
@@ -41,7 +46,7 @@ pub async fn change(access: &AccessControl, command: &RemotingCommand) -> Outcom
             let wanted = changes::create_user(name, &info)?;
             let create = |known: Option<&Account>| match known {
                 Some(known)
-                    if known.secret != wanted.secret || known.is_super != wanted.is_super =>
+                    if known.password != wanted.password || known.is_super != wanted.is_super =>
                 {
                     Err(refused("The user is existed"))
                 }
@@ -89,6 +94,48 @@ pub async fn change(access: &AccessControl, command: &RemotingCommand) -> Outcom
             set(access, user_of(subject)?, sender, remove).await
         }
     }
+}
+
+/// Changes a user, and keeps or drops its old password.
+pub async fn rotate_password(access: &AccessControl, command: &RemotingCommand) -> Outcome {
+    let (member, fields) = (&access.member, &command.ext_fields);
+    let name = named("username", fields.get("username").unwrap_or_default())?;
+    let UserDetails { info, old_password } = body(command)?;
+    let keep_ms =
+        fields.get_i64("keepMs")?.filter(|it| (0..=KEPT_DAYS_MAX * 86_400_000).contains(it));
+    let keep_ms = keep_ms.ok_or_else(|| {
+        Failure::invalid(format!(
+            "an old password is kept for at most {KEPT_DAYS_MAX} days: give a shorter time"
+        ))
+    })?;
+    feature_level::require(
+        member.view.level(),
+        level::PREVIOUS_PASSWORDS,
+        "keeping an old password",
+    )?;
+    let (now_ms, copied) = (access.now_ms(), old_password.and_then(|it| it.password));
+    let until_ms = now_ms.saturating_add(keep_ms);
+    let rotate = |known: Option<&Account>| {
+        Ok(Some(match (known, &copied) {
+            (None, None) => return Err(refused("The user is not exist")),
+            (None, Some(old)) => {
+                changes::with_previous(changes::create_user(name, &info)?, old, until_ms)?
+            }
+            (Some(known), Some(old)) => {
+                changes::with_previous(changes::update_user(known, &info)?, old, until_ms)?
+            }
+            (Some(known), None) if keep_ms == 0 => {
+                Account { previous: None, ..changes::update_user(known, &info)? }
+            }
+            (Some(known), None) => changes::rotate_password(known, &info, now_ms, until_ms)?,
+        }))
+    };
+    let mut answer = set(access, name, sender(command), rotate).await?;
+    if let Some(previous) = member.accounts().get(name).and_then(|it| it.previous_at(now_ms)) {
+        let is_own = access.authorizer.are_own(name, previous.password.id());
+        answer = answer.with_ext("untilMs", previous.until_ms).with_ext("isServersSecret", is_own);
+    }
+    Ok(answer)
 }
 
 /// Rejects a rule for MQTT or AMQP that would have no effect, under this leader or another one.
@@ -144,9 +191,17 @@ pub async fn read(access: &AccessControl, command: &RemotingCommand) -> Outcome 
     let field = |name: &str| command.ext_fields.get(name).unwrap_or_default();
     let accounts = access.member.accounts();
     let shows_secrets = sender(command).is_super;
+    let (shows_old, now_ms) = (field(UserDetails::WANTED) == "true", access.now_ms());
     let info = |name: &str, account: &Account| {
+        let old_password =
+            account.previous_at(now_ms).filter(|_| shows_old).map(|it| OldPassword {
+                password: shows_secrets.then(|| it.password.secret().clone()),
+                until_ms: it.until_ms,
+                left_ms: it.until_ms - now_ms,
+            });
         let info = account.user_info(name);
-        UserInfo { password: info.password.filter(|_| shows_secrets), ..info }
+        let info = UserInfo { password: info.password.filter(|_| shows_secrets), ..info };
+        UserDetails { info, old_password }
     };
     let first = access.authorizer.first_user(&accounts).map(|(name, account)| (name, &**account));
     let stored = accounts.iter().map(|(name, account)| (&**name, &**account));
@@ -177,6 +232,16 @@ pub async fn read(access: &AccessControl, command: &RemotingCommand) -> Outcome 
             )
         }
     }
+}
+
+/// Answers with the gateways' reports, in which only the caller is named as a user.
+pub fn without_other_users(mut reports: Vec<Report>, caller: &Caller) -> Outcome {
+    for Report { clients, pools, .. } in &mut reports {
+        let of_pools = pools.iter_mut().flat_map(|pool| &mut pool.users).map(|it| &mut it.user);
+        let users = clients.iter_mut().map(|it| &mut it.user).chain(of_pools);
+        users.filter(|user| Some(user.as_str()) != caller.name.as_deref()).for_each(String::clear);
+    }
+    success_json(&reports)
 }
 
 /// Filters an ACL to the rules whose resource contains `resource`.

@@ -221,7 +221,7 @@ fn transfer_obstacle(status: &ReplicaStatus, target: Option<u64>) -> Option<Stri
 
 /// Returns runtime statistics under the names that tools expect. Some do not apply here and are zero, because tools
 /// fail if one is missing.
-pub async fn runtime_info(parts: &Parts) -> Outcome {
+pub async fn runtime_info(parts: &Parts, names_users: bool) -> Outcome {
     let member = &parts.member;
     let certificates = certificate_expiries(&member.config).await;
     let mut table = super::replication::members_info(member);
@@ -248,7 +248,7 @@ pub async fn runtime_info(parts: &Parts) -> Outcome {
     put("costlyIgnoredKeys", member.config.costly_keys.join(","));
     put("ignoredTopicAttributes", ignored_attributes(&member.view));
     put("certificatesEndMs", certificates);
-    let unseen = match parts.access.authorizer.authenticates() {
+    let unseen = match names_users && parts.access.authorizer.authenticates() {
         true => parts.access.seen_users.missing(&member.accounts()).join(","),
         false => String::new(),
     };

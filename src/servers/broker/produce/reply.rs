@@ -58,6 +58,9 @@ pub async fn take(producing: &Producing, command: &RemotingCommand, peer: Socket
     })?;
     let born_host = forward::born_host(command, peer);
     let pushed = match producing.clients.manager.channel_of(client_id) {
+        Some(channel) if producing.clients.is_revoked(&channel) => {
+            Err("its user is not authorized any more".to_owned())
+        }
         Some(channel) => push(&producing.member, command, &header, born_host, &channel).await,
         None => Err("it is not connected".to_owned()),
     };

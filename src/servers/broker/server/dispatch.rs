@@ -9,7 +9,6 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use raftmq_access::Principal;
 use raftmq_net::remoting::{Connection, RemotingCommand, Request, RequestHandler};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::requests::{self, HandledBy, Handler, Inline, Task};
@@ -18,6 +17,7 @@ use tokio::time::Instant;
 use super::handlers::call_handler;
 use crate::access::auth::{self, Admitted};
 use crate::access::current_accounts;
+use crate::access::seen_users::Source;
 use crate::member::audit_record::{self, Operator};
 use crate::member::forward::{is_long_polling_pop, lead_or_forward};
 use crate::member::{follower_read, repair_wait};
@@ -41,15 +41,21 @@ impl Dispatcher {
 
 impl RequestHandler for Dispatcher {
     fn handle(&self, request: Request) {
-        let (parts, peer) = (&self.parts, request.connection.peer_addr().ip());
+        let (parts, peer) = (&self.parts, request.connection.peer_addr());
+        let source = Source::Remoting(request.connection.id());
         if current_accounts::can_authorize_locally(&parts.access, &request.command) {
-            let judged = auth::authorize(&parts.access, &request.command, peer);
+            let judged = auth::authorize(&parts.access, &request.command, peer, Some(source));
             return dispatch(parts, request, judged.map_err(Failure::from));
         }
         let parts = parts.clone();
         tokio::spawn(async move {
-            let judged =
-                current_accounts::authorize_at_leader(&parts.access, &request.command, peer).await;
+            let judged = current_accounts::authorize_at_leader(
+                &parts.access,
+                &request.command,
+                peer,
+                source,
+            )
+            .await;
             let connection = Arc::clone(&request.connection);
             dispatch(&parts, request, judged);
             // A delayed heartbeat must not re-register a client that has disconnected meanwhile.
@@ -92,7 +98,7 @@ fn dispatch(parts: &Arc<Parts>, mut request: Request, judged: Result<Admitted, F
         Some(Handler::Inline(inline)) => inline,
         Some(Handler::Task(duty, task)) => {
             auth::sent_by(command, &admitted);
-            return spawn(parts, request, duty, task, admitted.principal(&parts.access, code));
+            return spawn(parts, request, duty, task, admitted);
         }
         Some(Handler::NameServer(_)) | None => {
             let remark = format!(" request type {code} not supported");
@@ -111,11 +117,7 @@ fn dispatch(parts: &Arc<Parts>, mut request: Request, judged: Result<Admitted, F
             produce::send::handle(&parts.producing, request, &admitted);
         }
         Inline::PULL_MESSAGE | Inline::LITE_PULL_MESSAGE => {
-            consume::pull::handle(
-                &parts.consuming,
-                request,
-                admitted.principal(&parts.access, code),
-            );
+            consume::pull::handle(&parts.consuming, request, admitted);
         }
         Inline::UPDATE_CONSUMER_OFFSET => consume::offsets::commit(&parts.consuming, request),
         Inline::HEART_BEAT => {
@@ -132,6 +134,7 @@ fn dispatch(parts: &Arc<Parts>, mut request: Request, judged: Result<Admitted, F
 /// Forgets the clients of a connection that has ended.
 fn forget(parts: &Arc<Parts>, connection: &Connection) {
     let departures = parts.clients.manager.connection_closed(connection.id());
+    parts.access.seen_users.closed(Source::Remoting(connection.id()));
     parts.clients.front_ends.connection_closed(connection.id());
     parts.gateways.connection_closed(connection.id());
     parts.clients.lost_pulls.connection_closed(connection.id());
@@ -140,7 +143,7 @@ fn forget(parts: &Arc<Parts>, connection: &Connection) {
     parts.consuming.long_polling.connection_closed(connection.id());
 }
 
-fn spawn(parts: &Arc<Parts>, request: Request, duty: HandledBy, task: Task, principal: Principal) {
+fn spawn(parts: &Arc<Parts>, request: Request, duty: HandledBy, task: Task, admitted: Admitted) {
     let (parts, began) = (parts.clone(), Instant::now());
     let Request { mut command, connection, responder } = request;
     if command.code == request::END_TRANSACTION {
@@ -157,16 +160,16 @@ fn spawn(parts: &Arc<Parts>, request: Request, duty: HandledBy, task: Task, prin
             return respond(responder, nothing);
         }
         let outcome = match duty {
-            HandledBy::Anyone => process(&parts, task, &command, &connection, &principal).await,
+            HandledBy::Anyone => process(&parts, task, &command, &connection, &admitted).await,
             HandledBy::AnyoneCurrent => {
                 follower_read::serve(&parts.member, || {
-                    process(&parts, task, &command, &connection, &principal)
+                    process(&parts, task, &command, &connection, &admitted)
                 })
                 .await
             }
             HandledBy::Leader => {
                 let peer = connection.peer_addr();
-                let run = || process(&parts, task, &command, &connection, &principal);
+                let run = || process(&parts, task, &command, &connection, &admitted);
                 lead_or_forward(&parts.member, &command, peer, began, run).await
             }
         };
@@ -179,9 +182,9 @@ async fn process(
     task: Task,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    principal: &Principal,
+    admitted: &Admitted,
 ) -> Outcome {
     let operator = Operator::of(command, connection.peer_addr());
-    let handled = repair_wait::retry(|| call_handler(parts, task, command, connection, principal));
+    let handled = repair_wait::retry(|| call_handler(parts, task, command, connection, admitted));
     audit_record::on_behalf(operator, handled).await
 }

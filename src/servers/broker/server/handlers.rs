@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use raftmq_access::Principal;
 use raftmq_net::remoting::header::{
     AllConsumeStatsHeader, ConsumerGroupHeader, GroupHeader, ProducerGroupHeader, TopicHeader,
 };
@@ -10,9 +9,10 @@ use raftmq_net::remoting::{Connection, RemotingCommand};
 use raftmq_protocol::code::response;
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::front_end::{MAY_BE_RENEWED, MAY_BE_REPEATED};
-use raftmq_protocol::requests::Task;
+use raftmq_protocol::requests::{Query, Task};
 
-use crate::access::{audit, current_accounts};
+use crate::access::auth::Admitted;
+use crate::access::{audit, current_accounts, user_connections};
 use crate::duties::{consistency, delivery, role};
 use crate::member::follower_read;
 use crate::operate::{self, aliases};
@@ -27,9 +27,9 @@ pub async fn call_handler(
     task: Task,
     command: &RemotingCommand,
     connection: &Arc<Connection>,
-    principal: &Principal,
+    admitted: &Admitted,
 ) -> Outcome {
-    let member = &parts.member;
+    let (member, principal) = (&parts.member, &admitted.principal(&parts.access, command.code));
     use consume::{assignment, offsets, pop, queue_locks};
     use operate::{access, broker, group, message, offset, replication, settings, topic, upkeep};
     let may_be_renewed = || command.ext_fields.get(MAY_BE_RENEWED).is_some();
@@ -96,12 +96,14 @@ pub async fn call_handler(
         Task::POP_MESSAGE => {
             let gone = connection.closing();
             Ok(pop::remoting::popped(
-                &pop::receive::pop(&parts.consuming, &header(command)?, principal, gone).await?,
+                &pop::receive::pop(&parts.consuming, &header(command)?, admitted, gone).await?,
             ))
         }
         Task::POP_LITE_MESSAGE => {
             let gone = connection.closing();
-            let popped = pop::lite::receive::pop(&parts.consuming, &header(command)?, gone).await?;
+            let popped =
+                pop::lite::receive::pop(&parts.consuming, &header(command)?, admitted, gone)
+                    .await?;
             Ok(pop::remoting::popped_lite(&popped))
         }
         Task::LITE_SUBSCRIPTION_CTL => {
@@ -112,7 +114,8 @@ pub async fn call_handler(
         Task::NOTIFICATION => {
             let gone = connection.closing();
             Ok(pop::remoting::notice(
-                &pop::notification::wait(&parts.consuming, &header(command)?, gone).await?,
+                &pop::notification::wait(&parts.consuming, &header(command)?, admitted, gone)
+                    .await?,
             ))
         }
         Task::PEEK_MESSAGE => Ok(pop::remoting::peeked(
@@ -250,10 +253,20 @@ pub async fn call_handler(
         Task::AUTH_GET_USER | Task::AUTH_LIST_USER | Task::AUTH_GET_ACL | Task::AUTH_LIST_ACL => {
             access::read(&parts.access, command).await
         }
+        Task::ROTATE_PASSWORD => access::rotate_password(&parts.access, command).await,
+        Task::GET_USER_CONNECTIONS => user_connections::report(&parts.access, command),
         Task::GET_AUDIT_LOG => access::audit_log(member, command).await,
         Task::NOTE_CHANGE => audit::take(member, command).await,
         Task::CHECK_ACCESS => current_accounts::answer(&parts.access, command).await,
-        Task::GET_BROKER_RUNTIME_INFO => broker::runtime_info(parts).await,
+        Task::GET_BROKER_RUNTIME_INFO => {
+            broker::runtime_info(parts, admitted.may_list_users(&parts.access)).await
+        }
+        Task::VIEW_BROKER_STATS_DATA
+            if command.ext_fields.get("statsName") == Some(Query::Gateways.name())
+                && !admitted.may_list_users(&parts.access) =>
+        {
+            access::without_other_users(parts.gateways.reports(), &admitted.caller)
+        }
         Task::VIEW_BROKER_STATS_DATA => stats::named::view(parts, &header(command)?),
         Task::GET_BROKER_HA_STATUS => replication::ha_status(member),
         Task::GET_BROKER_EPOCH_CACHE => replication::epochs(member),

@@ -131,6 +131,7 @@ impl Connection {
             // The error text must not reveal which users exist.
             return Err(ACCESS_REFUSED.because("the user name or the password is wrong"));
         }
+        context.host.note_sign_in(id, &self.user);
         self.stage = Stage::TuneOk;
         self.charge = context.host.pools().charge(&self.user.name);
         context.connections.set_user(id, &self.charge);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raftmq_protocol::gateway::{AmqpResource, Target};
 
+use super::connections::ConnectionId;
 use super::pools::Pools;
 
 /// A client and its account. The name is empty if authentication is off.
@@ -119,7 +120,7 @@ pub trait Host: Send + Sync {
     /// sessions.
     fn may_replace(&self, name: &str, former: &str) -> bool;
 
-    /// A number that changes whenever an account does.
+    /// A number that changes whenever an account does, or a password expires.
     fn accounts_version(&self) -> u64;
 
     /// Checks a permission against the current accounts.
@@ -127,6 +128,9 @@ pub trait Host: Send + Sync {
     /// # Errors
     /// The reason for the denial.
     fn check(&self, user: &User, right: Permission<'_>) -> Result<(), String>;
+
+    /// Records that a connection has signed in as this user.
+    fn note_sign_in(&self, _: ConnectionId, _: &User) {}
 
     /// Counts and logs an access denial.
     fn note_denied(&self, user: &User, reason: &str);

@@ -282,7 +282,10 @@ impl Mqtt {
             }
             None => User::trusted(&self.settings.anonymous_user, &address),
         };
-        let Err(reason) = context.host.check(&user, Permission::SignIn) else { return Ok(user) };
+        let Err(reason) = context.host.check(&user, Permission::SignIn) else {
+            context.host.note_sign_in(id, &user);
+            return Ok(user);
+        };
         context.host.note_denied(&user, &reason);
         // The error text must not reveal which users exist.
         Err((Refused::BadUserNameOrPassword, "the user name or the password is wrong".to_owned()))

@@ -23,7 +23,7 @@ use super::handle::{Handle, Popped};
 use super::renewal::{LEASE_MS, LeaseHolder};
 use super::settle::check_invisible_ms;
 use crate::FrontEnd;
-use crate::access::{ClientIdentity, is_denial};
+use crate::access::{CallSignature, ClientIdentity, is_denial};
 use crate::call::Call;
 use crate::message::{self, Delivery};
 use crate::wire::{
@@ -51,6 +51,7 @@ const INIT_AT_END: i32 = 1;
 #[derive(Debug, Clone)]
 struct CheckedReceive {
     client: ClientIdentity,
+    signed: CallSignature,
     topic: String,
     group: String,
     broker_name: String,
@@ -266,6 +267,7 @@ impl FrontEnd {
         };
         Ok(CheckedReceive {
             client: self.client_of(call),
+            signed: call.signed.clone(),
             subscription,
             messages_max: request.batch_size.clamp(1, BATCH_MAX),
             invisible_ms,
@@ -284,7 +286,8 @@ impl FrontEnd {
     }
 
     async fn pop(&self, checked: &CheckedReceive) -> Result<VecDeque<PoppedMessage>, Status> {
-        let ask = |left: Duration| checked.client.attach_to(ask(checked, left));
+        let ask =
+            |left: Duration| checked.signed.attach_to(checked.client.attach_to(ask(checked, left)));
         loop {
             let answer =
                 self.cluster.poll(&checked.topic, &checked.broker_name, checked.until, ask).await;

@@ -578,9 +578,29 @@ pub struct SetAccount {
     /// The user's name.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// The account as JSON; `None` to remove it.
+    /// The account as JSON, without a previous password; `None` to remove it.
     #[prost(bytes = "vec", optional, tag = "3")]
     pub account_json: Option<Vec<u8>>,
+    /// With it, the command has the level [`super::level::PREVIOUS_PASSWORDS`].
+    #[prost(message, optional, tag = "4")]
+    pub previous_password: Option<KeptPassword>,
+}
+
+/// A replaced password that stays valid for a time.
+#[derive(Clone, PartialEq, prost::Message)]
+#[prost(skip_debug)]
+pub struct KeptPassword {
+    #[prost(string, tag = "1")]
+    pub password: String,
+    /// The time of the log from which it is invalid.
+    #[prost(int64, tag = "2")]
+    pub until_ms: i64,
+}
+
+impl std::fmt::Debug for KeptPassword {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeptPassword").field("until_ms", &self.until_ms).finish_non_exhaustive()
+    }
 }
 
 pub(crate) fn topic_settings(config: &TopicConfig) -> TopicSettings {

@@ -8,8 +8,8 @@ use super::StoredSubscription;
 use super::command::{
     AckMessages, AckedBatch, AdvanceSchedule, CheckTransactions, Command, CommitOffsets,
     CommittedOffset, DeleteGroup, DeleteTopic, EndTransaction, EnterLightQueues, ForgetLightQueues,
-    ForgetTopics, KeepTransaction, Kind, LockQueues, NoteStart, OpenTransaction, QueueName,
-    RaiseLevel, ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings,
+    ForgetTopics, KeepTransaction, KeptPassword, Kind, LockQueues, NoteStart, OpenTransaction,
+    QueueName, RaiseLevel, ReleaseLocks, Retain, SetAccount, SetSubscription, TopicSettings,
     consumer_group_settings, topic_settings,
 };
 use super::level;
@@ -104,8 +104,14 @@ impl Command {
 
     /// Sets or removes a user's account, if the account change counter still equals `changes`.
     pub fn set_account(changes: u64, user: &str, account: Option<&Account>) -> Command {
-        let account_json = account.map(|account| account.encode(user));
-        Kind::SetAccount(SetAccount { changes, user: user.to_owned(), account_json }).into()
+        let account_json = account.map(|it| Account { previous: None, ..it.clone() }.encode(user));
+        let previous_password =
+            account.and_then(|it| it.previous.as_ref()).map(|it| KeptPassword {
+                password: it.password.secret().expose().to_owned(),
+                until_ms: it.until_ms,
+            });
+        let user = user.to_owned();
+        Kind::SetAccount(SetAccount { changes, user, account_json, previous_password }).into()
     }
 
     /// Sets a consumer group's subscription to a topic.
@@ -167,6 +173,7 @@ impl Command {
             | Kind::ChangeInvisibleTime(_)
             | Kind::SetRequestMode(_) => level::POP,
             Kind::EnterLightQueues(_) | Kind::ForgetLightQueues(_) => level::LIGHT_QUEUES,
+            Kind::SetAccount(set) if set.previous_password.is_some() => level::PREVIOUS_PASSWORDS,
             Kind::SetAccount(_) => level::ACCOUNTS,
             Kind::NoteChange(_) => level::AUDIT,
             Kind::BeginQueue(_) | Kind::AdvanceMirror(_) => level::OWN_MIRROR_COMMANDS,

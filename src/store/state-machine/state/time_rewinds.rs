@@ -122,6 +122,7 @@ impl State {
         self.time_rewinds.push(at, to_ms);
         self.move_visible_times(moved);
         self.move_check_times(moved);
+        self.move_password_ends(moved);
         self.retired_at_ms = self.retired_at_ms.map(moved);
         self.storage.move_resume_time(moved);
     }

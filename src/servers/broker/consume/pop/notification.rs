@@ -6,12 +6,14 @@ use std::pin::pin;
 use bytes::Bytes;
 use raftmq_access::Principal;
 use raftmq_net::remoting::header::{NotificationHeader, PeekHeader, PollingInfoHeader};
+use raftmq_protocol::code::request;
 use raftmq_state_machine::FetchLimits;
 use tokio::time::{Instant, timeout};
 
 use super::receive::own_copies;
 use super::target::{Target, message_count};
 use super::waiting::Interest;
+use crate::access::auth::Admitted;
 use crate::consume::Consuming;
 use crate::member::forward::pop_hold;
 use crate::request::answer::Failure;
@@ -28,6 +30,7 @@ pub struct Notice {
 pub async fn wait(
     consuming: &Consuming,
     asked: &NotificationHeader,
+    admitted: &Admitted,
     gone: impl Future<Output = ()>,
 ) -> Result<Notice, Failure> {
     let member = &consuming.member;
@@ -40,6 +43,7 @@ pub async fn wait(
         let interest = Interest { takes: false, ..target.interest() };
         let waiting = consuming.popping.waiting.enter(interest);
         let has_message = target.rest(member) > 0;
+        admitted.consumer_now(&consuming.access, request::NOTIFICATION, (group, topic))?;
         let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
         let Some(waiting) = waiting.filter(|_| !has_message && !is_over) else {
             return Ok(Notice { has_message, is_full: !has_message && !is_over });

@@ -14,6 +14,7 @@ use futures_util::future::join_all;
 use raftmq_access::Principal;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::PopHeader;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::pop::{PoppedOffsets, PoppedTopic, ReceiptHandle};
 use raftmq_protocol::properties::{self, POP_CK, TAGS};
@@ -25,6 +26,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claims::Claim;
 use super::target::{Target, message_count};
+use crate::access::auth::Admitted;
 use crate::clients::filter::{Filter, check_allowed};
 use crate::consume::catch_up::Reader;
 use crate::consume::commits::OffsetKey;
@@ -58,7 +60,9 @@ pub struct Popped {
 /// A pop that has passed all checks.
 pub(super) struct CheckedPop<'a> {
     pub(super) asked: &'a PopHeader,
-    pub(super) principal: &'a Principal,
+    pub(super) admitted: &'a Admitted,
+    /// The request code.
+    pub(super) code: i32,
     pub(super) filter: &'a Filter,
     pub(super) pop_time_ms: i64,
     pub(super) reader: Reader,
@@ -88,7 +92,7 @@ struct ClaimedQueue<'a> {
 pub async fn pop(
     consuming: &Consuming,
     asked: &PopHeader,
-    principal: &Principal,
+    admitted: &Admitted,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
     let member = &consuming.member;
@@ -109,12 +113,21 @@ pub async fn pop(
         let waiting = waiting_pops.enter(target.interest());
         let checked = CheckedPop {
             asked,
-            principal,
+            admitted,
+            code: request::POP_MESSAGE,
             filter: &filter,
             pop_time_ms: member.replica.now_ms(),
             reader,
         };
-        let (mut popped, next) = try_pop(consuming, target, &checked, count).await?;
+        let (mut popped, next) = match try_pop(consuming, target, &checked, count).await {
+            Err(failure) if failure.code == response::NO_PERMISSION => {
+                // The message that has woken this POP is left for another consumer of the group.
+                drop(waiting);
+                waiting_pops.wake_one(target.group, target.topic);
+                return Err(failure);
+            }
+            outcome => outcome?,
+        };
         let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
         match next {
             Next::NotBefore(turn) if !member.is_stopping() => {
@@ -341,19 +354,25 @@ fn awaits_ordered_ack(
     })
 }
 
-/// Returns the fetched records that are meant for this consumer, or `None` if it must leave the queue alone.
+/// Returns the fetched records that are meant for this consumer, or `None` if it must leave the queue alone. Fails if
+/// the consumer has lost its rights. Nothing of the POP is proposed yet, so its messages stay visible.
 fn deliverable(
     consuming: &Consuming,
     checked: &CheckedPop<'_>,
     kind: PoppedTopic,
     fetched: FetchResult,
 ) -> Result<Option<Bytes>, Failure> {
+    let (group, topic) = (&*checked.asked.consumer_group, &*checked.asked.topic);
+    let principal =
+        checked.admitted.consumer_now(&consuming.access, checked.code, (group, topic))?;
     if fetched.status != FetchStatus::Found {
         return Ok(Some(Bytes::new()));
     }
-    let (group, topic) = (&*checked.asked.consumer_group, &*checked.asked.topic);
+    // Lite topics hold only messages of their parent topic.
+    let is_lite = checked.code == request::POP_LITE_MESSAGE;
+    let principal = if is_lite { Principal::UNRESTRICTED } else { principal };
     let own = own_copies((group, topic), kind, fetched.records);
-    match consuming.access.readable(checked.principal, topic, own) {
+    match consuming.access.readable(&principal, topic, own) {
         // A denied retry stays, and does not block the topic's own queues.
         Err(_) if kind == PoppedTopic::Retry => Ok(None),
         own => Ok(Some(with_named_tags(checked, own?))),

@@ -11,7 +11,6 @@ mod serve;
 
 use std::sync::Arc;
 
-use raftmq_access::Principal;
 use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::header::PullHeader;
 use raftmq_net::remoting::{Language, Request};
@@ -28,6 +27,7 @@ use super::commits::OffsetKey;
 use super::parked_pull::Pull;
 use super::transfer_limit::transfer_bytes;
 use super::{Consuming, offsets, pull_filter};
+use crate::access::auth::{self, Admitted};
 use crate::clients::filter::Filter;
 use crate::group_address::check_staying;
 use crate::member::Member;
@@ -52,7 +52,7 @@ const FORBIDDEN_BY_GROUP: i32 = 2;
 const FORBIDDEN_BY_TOPIC: i32 = 3;
 
 /// Handles a pull request.
-pub fn handle(consuming: &Arc<Consuming>, request: Request, principal: Principal) {
+pub fn handle(consuming: &Arc<Consuming>, request: Request, admitted: Admitted) {
     let member = &consuming.member;
     if let Err(failure) = check_translated(&member.view, &request.command)
         .and(check_staying(&consuming.group_address))
@@ -68,7 +68,7 @@ pub fn handle(consuming: &Arc<Consuming>, request: Request, principal: Principal
     let header = PullHeader::decode(&request.command.ext_fields).map_err(Failure::from);
     match header.and_then(|header| check(consuming, &header, request.command.language)) {
         Ok(checked) if !leads && needs_leader(member, &checked) => {
-            refused(consuming, request, principal, no_leader(), leads);
+            refused(consuming, request, admitted, no_leader(), leads);
         }
         Ok(mut checked) => {
             let connection_id = request.connection.id();
@@ -83,7 +83,7 @@ pub fn handle(consuming: &Arc<Consuming>, request: Request, principal: Principal
             if put.is_some() {
                 checked.commit = None;
             }
-            let pull = checked.into_pull(consuming, request, principal);
+            let pull = checked.into_pull(consuming, request, admitted);
             let step = match (put, reset) {
                 (None, _) => Step::Fetch,
                 (Some(offset), Some((key, _))) if offset == pull.requested_offset => {
@@ -94,7 +94,7 @@ pub fn handle(consuming: &Arc<Consuming>, request: Request, principal: Principal
             };
             serve::run(consuming, pull, step);
         }
-        Err(failure) => refused(consuming, request, principal, failure, leads),
+        Err(failure) => refused(consuming, request, admitted, failure, leads),
     }
 }
 
@@ -127,7 +127,7 @@ fn missed_reset(consuming: &Consuming, checked: &CheckedPull, connection_id: u64
 fn refused(
     consuming: &Arc<Consuming>,
     request: Request,
-    principal: Principal,
+    admitted: Admitted,
     failure: Failure,
     leads: bool,
 ) {
@@ -153,7 +153,9 @@ fn refused(
     }
     let consuming = consuming.clone();
     // The request may be held for long, so it must not keep the connection's read buffer.
-    let request = Request { command: request.command.detached(), ..request };
+    let mut request = Request { command: request.command.detached(), ..request };
+    // This member may have led when the pull arrived, and the leader must not take the pull for this member's own.
+    auth::sent_by(&mut request.command, &admitted);
     tokio::spawn(async move {
         let outcome = match leads {
             true => consuming.member.group_or_create(&group).await.err().map(Err),
@@ -164,7 +166,7 @@ fn refused(
         };
         match outcome {
             Some(outcome) => respond(request.responder, outcome),
-            None => handle(&consuming, request, principal),
+            None => handle(&consuming, request, admitted),
         }
     });
 }
@@ -186,7 +188,7 @@ struct CheckedPull {
 }
 
 impl CheckedPull {
-    fn into_pull(self, consuming: &Consuming, request: Request, principal: Principal) -> Pull {
+    fn into_pull(self, consuming: &Consuming, request: Request, admitted: Admitted) -> Pull {
         if let Some((key, offset)) = self.commit
             && consuming.member.serving()
         {
@@ -198,7 +200,8 @@ impl CheckedPull {
         Pull {
             responder: request.responder,
             connection_id: request.connection.id(),
-            principal,
+            admitted,
+            code: request.command.code,
             topic: self.topic,
             queue_id: self.queue_id,
             offset: self.offset,

@@ -204,8 +204,10 @@ fn read(consuming: &Consuming, pull: &Pull, bytes_max: usize) -> Result<Read, Fa
         Ok(fetched) => fetched,
         Err(turn) => return Ok(Read::Throttled(turn)),
     };
-    if fetched.status == FetchStatus::Found && pull.principal.checks_each_message_of(topic) {
-        fetched.records = consuming.access.readable(&pull.principal, topic, fetched.records)?;
+    let principal =
+        pull.admitted.consumer_now(&consuming.access, pull.code, (&pull.traffic.group, topic))?;
+    if fetched.status == FetchStatus::Found && principal.checks_each_message_of(topic) {
+        fetched.records = consuming.access.readable(&principal, topic, fetched.records)?;
         fetched.message_count = record::records(&fetched.records).count();
         if fetched.message_count == 0 {
             fetched.status = FetchStatus::NoMatchedMessage;

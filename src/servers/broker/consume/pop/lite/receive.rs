@@ -4,9 +4,8 @@ use std::future::Future;
 use std::pin::pin;
 
 use futures_util::future::maybe_done;
-use raftmq_access::Principal;
 use raftmq_net::remoting::header::{PopHeader, PopLiteHeader};
-use raftmq_protocol::code::response;
+use raftmq_protocol::code::{request, response};
 use raftmq_protocol::heartbeat::{EXPRESSION_TAG, SUBSCRIBE_ALL};
 use raftmq_protocol::light_queue::QUEUE_ID;
 use raftmq_protocol::lite_topic;
@@ -14,6 +13,7 @@ use raftmq_protocol::pop::PoppedTopic;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::subscribe;
+use crate::access::auth::Admitted;
 use crate::clients::filter::Filter;
 use crate::consume::Consuming;
 use crate::consume::catch_up::Reader;
@@ -39,6 +39,7 @@ struct Offer {
 pub async fn pop(
     consuming: &Consuming,
     asked: &PopLiteHeader,
+    admitted: &Admitted,
     gone: impl Future<Output = ()>,
 ) -> Result<Popped, Failure> {
     let member = &consuming.member;
@@ -58,10 +59,14 @@ pub async fn pop(
         wakeup.as_mut().enable();
         let pop_time_ms = member.replica.now_ms();
         let offer = offer(consuming, asked, pop_time_ms, count);
-        // Lite topics hold only messages of their parent topic.
-        let principal = &Principal::UNRESTRICTED;
-        let checked =
-            CheckedPop { asked: &header, principal, filter: &filter, pop_time_ms, reader };
+        let checked = CheckedPop {
+            asked: &header,
+            admitted,
+            code: request::POP_LITE_MESSAGE,
+            filter: &filter,
+            pop_time_ms,
+            reader,
+        };
         let queues = offer.queues.into_iter().map(|key| (PoppedTopic::Normal, key));
         let (handed_out, next) = take_from(consuming, &checked, queues, count).await?;
         let is_over = Instant::now() >= deadline || member.is_stopping() || !member.serving();
