@@ -21,6 +21,7 @@ pub mod restore;
 pub mod successor;
 pub mod survey;
 pub mod survivor;
+mod undone_accounts;
 
 use std::ops::Range;
 

@@ -26,6 +26,7 @@ use raftmq_state_machine::state::{
 use crate::MemberOptions as _;
 use crate::restore::{Cut, RestoreError};
 use crate::survey::{RunningMember, Survey};
+use crate::undone_accounts;
 
 /// A log that ended longer ago than this is an old restore point, which retention must not remove at once.
 const OLD_RESTORE_POINT_MS: i64 = 3_600_000;
@@ -118,6 +119,9 @@ impl Successor {
         };
         self.found.compare(&group, &next);
         self.found.check_room(&group, &[next]);
+        if config.authentication_enabled || state.accounts().changes() > 0 {
+            self.found.warnings.push(undone_accounts::warning(self.cut.point_in_time().stored_ms));
+        }
         if self.purpose == Purpose::Replace {
             self.check_others(survey);
         } else if !survey.histories.is_empty() {

@@ -16,8 +16,8 @@ use raftmq_state_machine::state::State;
 use super::gaps::Gaps;
 use super::target::{Evidence, RestorePoint};
 use super::{Cut, RestoreError, start_of};
-use crate::KeyFile;
 use crate::successor::{Purpose, Successor};
+use crate::{KeyFile, undone_accounts};
 
 /// Error text for an empty archive, which more likely means a wrong name than a group without a log.
 const EMPTY: &str =
@@ -162,6 +162,11 @@ impl Plan<'_> {
             Successor::new(config, purpose, Arc::clone(&self.cut), Some(self.head.history.clone()));
         (successor.commands, successor.found) =
             (self.gaps.commands.clone(), self.gaps.found.clone());
+        let (restored, newest) = (self.cut.state.accounts(), self.newest.accounts());
+        // If the end of the run was not read, its state is empty.
+        if newest.changes() > restored.changes() {
+            successor.found.warnings.extend(undone_accounts::list(restored, newest));
+        }
         successor.known.extend(runs.histories().cloned());
         successor.settings = successor.settings.merge_max_retention(
             successor.settings.with(|key| Some(&self.newest.settings().get(key)?.value)),
