@@ -92,7 +92,8 @@ impl Admin {
     }
 
     /// Sends a request and returns the response, regardless of its code.
-    pub(super) async fn ask(&self, address: &str, ask: &Ask) -> Result<Answer, ClientError> {
+    #[doc(hidden)]
+    pub async fn ask(&self, address: &str, ask: &Ask) -> Result<Answer, ClientError> {
         let remote = &self.client.shared.remote;
         let Some(patience) = &self.patience else { return remote.ask(address, ask).await };
         let limit = patience.with(address, remote.timeout())?;

@@ -91,12 +91,15 @@ fn ago_ms(text: &str) -> Option<i64> {
     if text == "now" {
         return Some(0);
     }
-    let text = text.strip_prefix('-').unwrap_or(text);
+    parse_duration(text.strip_prefix('-').unwrap_or(text))?.as_millis().try_into().ok()
+}
+
+/// Parses a length of time such as `90m`, `2days` or `PT1H`.
+pub fn parse_duration(text: &str) -> Option<Duration> {
     // jiff gives days, months and years no fixed length, and humantime knows no ISO durations.
-    let duration = humantime::parse_duration(text)
+    humantime::parse_duration(text)
         .ok()
-        .or_else(|| Duration::try_from(text.parse::<SignedDuration>().ok()?).ok())?;
-    duration.as_millis().try_into().ok()
+        .or_else(|| Duration::try_from(text.parse::<SignedDuration>().ok()?).ok())
 }
 
 #[cfg(test)]

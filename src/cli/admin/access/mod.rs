@@ -3,7 +3,9 @@
 //! Each broker group has its own users, so that a command for a cluster goes to the leader of each group.
 
 pub mod audit;
+pub mod connections;
 pub mod import;
+mod new_password;
 pub mod rights;
 pub mod users;
 

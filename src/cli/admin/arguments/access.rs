@@ -1,6 +1,7 @@
 //! Arguments of the user, ACL and audit log commands.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -16,9 +17,9 @@ pub struct CreateUserArgs {
     /// Name of the user, which clients give as their access key.
     #[arg(short = 'u', long = "username")]
     pub user: String,
-    /// Password, which clients give as their secret key.
+    /// Password, which clients give as their secret key. Default: from a prompt, or the first line of standard input.
     #[arg(short = 'p', long = "password", env = "RAFTMQ_NEW_PASSWORD", hide_env_values = true)]
-    pub password: String,
+    pub password: Option<String>,
     /// Super (unrestricted) or Normal (restricted by ACLs).
     #[arg(short = 't', long = "userType", value_name = "TYPE")]
     pub kind: Option<String>,
@@ -26,7 +27,6 @@ pub struct CreateUserArgs {
 
 /// Arguments of `updateUser`.
 #[derive(Debug, Clone, Args)]
-#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["password", "kind", "status"]))]
 pub struct UpdateUserArgs {
     #[command(flatten)]
     pub common: CommonArgs,
@@ -35,7 +35,8 @@ pub struct UpdateUserArgs {
     /// Name of the user.
     #[arg(short = 'u', long = "username")]
     pub user: String,
-    /// New password.
+    /// New password. With --keepOldPassword, or with no other change, the default is a prompt or the first line of
+    /// standard input.
     #[arg(short = 'p', long = "password", env = "RAFTMQ_NEW_PASSWORD", hide_env_values = true)]
     pub password: Option<String>,
     /// Super or Normal.
@@ -44,9 +45,20 @@ pub struct UpdateUserArgs {
     /// enable or disable.
     #[arg(short = 's', long = "userStatus", value_name = "STATUS")]
     pub status: Option<String>,
+    /// Let the replaced password stay valid for this long, such as 24h. Otherwise it ends at once.
+    #[arg(long = "keepOldPassword", value_name = "DURATION", value_parser = kept_for)]
+    pub keep_old_password: Option<Duration>,
+    /// End the old password now.
+    #[arg(long = "dropOldPassword", conflicts_with = "keep_old_password")]
+    pub drop_old_password: bool,
 }
 
-/// Arguments of `deleteUser` and `getUser`.
+fn kept_for(text: &str) -> Result<Duration, &'static str> {
+    let duration = raftmq_cli_common::time::parse_duration(text).filter(|it| it.as_millis() > 0);
+    duration.ok_or("write a duration with its unit, such as 24h")
+}
+
+/// Arguments of `deleteUser`, `getUser` and `userConnection`.
 #[derive(Debug, Clone, Args)]
 pub struct UserArgs {
     #[command(flatten)]

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use raftmq_client::{Admin, ClientError};
 use raftmq_protocol::body::{AuditLog, ChangeRecord};
 
+/// How much of a user's description is compared. Brokers cut it at 4,096 bytes, which include any note on its password.
+const COMPARED_BYTES_MAX: usize = 3_968;
+
 #[derive(Debug, Clone)]
 pub struct ChangeLog {
     by_resource: BTreeMap<String, Vec<ChangeRecord>>,
@@ -32,7 +35,14 @@ impl ChangeLog {
         // Settings are JSON. An offset reset names its consumer group too, and changes no setting.
         let is_of_settings =
             |it: &ChangeRecord| it.before.starts_with('{') || it.after.starts_with('{');
-        for record in records.into_iter().filter(is_of_settings) {
+        for mut record in records.into_iter().filter(is_of_settings) {
+            if record.resource.starts_with("User:") {
+                // One record's `after` has to equal the next one's `before`.
+                record.after = ChangeRecord::without_password_change(&record.after);
+                for text in [&mut record.before, &mut record.after] {
+                    text.truncate(text.floor_char_boundary(COMPARED_BYTES_MAX));
+                }
+            }
             by_resource.entry(record.resource.clone()).or_default().push(record);
         }
         ChangeLog { by_resource, complete_from_ms }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use raftmq_client::{Admin, ClientError};
-use raftmq_protocol::body::{AclInfo, UserInfo};
+use raftmq_protocol::body::{AclInfo, OldPassword, UserDetails, UserInfo};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::names;
 use raftmq_protocol::topic::TopicConfig;
 
 use super::change_log::ChangeLog;
+use crate::common::old_passwords;
 
 /// Maximum number of topics or consumer groups per request.
 pub const LIST_MAX: usize = 1_000;
@@ -17,6 +18,8 @@ pub const LIST_MAX: usize = 1_000;
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
     pub users: BTreeMap<String, UserInfo>,
+    /// The old passwords that are still valid, by user.
+    pub old_passwords: BTreeMap<String, OldPassword>,
     /// ACLs by subject.
     pub rights: BTreeMap<String, AclInfo>,
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
@@ -27,11 +30,13 @@ pub struct Catalog {
 impl Catalog {
     /// Fetches the catalog from the member at `address`.
     pub async fn of(admin: &Admin, address: &str) -> Result<Catalog, ClientError> {
-        let users = admin.users(address, "").await?.into_iter();
+        let users = old_passwords::users(admin, address, "").await?;
+        let old = |it: &UserDetails| Some((it.info.username.clone(), it.old_password.clone()?));
         let rights = admin.acls(address, "", "").await?.into_iter();
         let groups = admin.all_group_configs(address).await?.subscription_group_table.into_iter();
         Ok(Catalog {
-            users: users.map(|user| (user.username.clone(), user)).collect(),
+            old_passwords: users.iter().filter_map(old).collect(),
+            users: users.into_iter().map(|it| (it.info.username.clone(), it.info)).collect(),
             rights: rights.map(|acl| (acl.subject.clone(), acl)).collect(),
             groups: groups.filter(|(name, _)| !names::is_system_group(name)).collect(),
             topics: topics_of(admin, address).await?,

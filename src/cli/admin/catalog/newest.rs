@@ -10,6 +10,7 @@ use std::fmt;
 
 use raftmq_base::inject_bug;
 use raftmq_protocol::body::{AclInfo, ChangeRecord, UserInfo};
+use raftmq_protocol::credentials::Secret;
 use raftmq_protocol::group::SubscriptionGroupConfig;
 
 use super::contents::Catalog;
@@ -36,9 +37,13 @@ impl fmt::Display for Item<'_> {
 /// What must be equal in all groups. Operators vary a topic's queue counts and permission to distribute load.
 #[derive(Debug, PartialEq)]
 pub enum Version<'a> {
-    User(&'a UserInfo, BTreeSet<String>),
+    /// A user, its old password and its rules. Each group ends an old password by its own clock.
+    User(&'a UserInfo, Option<&'a Option<Secret>>, BTreeSet<String>),
     Group(&'a SubscriptionGroupConfig),
-    Topic { is_ordered: bool, attributes: &'a BTreeMap<String, String> },
+    Topic {
+        is_ordered: bool,
+        attributes: &'a BTreeMap<String, String>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +73,12 @@ impl Catalog {
     pub fn version(&self, item @ Item(kind, name): Item<'_>) -> Option<Version<'_>> {
         Some(match kind {
             Kind::User => {
-                Version::User(self.users.get(name)?, rules(self.rights.get(&item.to_string())))
+                let old_password = self.old_passwords.get(name).map(|it| &it.password);
+                Version::User(
+                    self.users.get(name)?,
+                    old_password,
+                    rules(self.rights.get(&item.to_string())),
+                )
             }
             Kind::Group => Version::Group(self.groups.get(name)?),
             Kind::Topic => {
@@ -251,5 +261,13 @@ mod tests {
         let found = |steps| newest(&[&recreated, &group(0, steps)], Item(Kind::User, "ann"));
         assert_eq!(found(&[(2, "x"), (6, "")]), Newest::In(0));
         assert_eq!(found(&[(2, "x"), (6, ""), (7, "x"), (8, "")]), Newest::Deleted(1));
+    }
+
+    #[test]
+    fn a_note_of_a_changed_password_does_not_hide_which_group_is_behind() {
+        let changed = r#""password":"changed; the old one is valid until 2027",x"#;
+        let behind = group(0, &[(1, "w"), (2, changed)]);
+        let ahead = group(0, &[(1, "x"), (5, "y")]);
+        assert_eq!(newest(&[&behind, &ahead], Item(Kind::User, "ann")), Newest::In(1));
     }
 }

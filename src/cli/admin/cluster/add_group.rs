@@ -18,6 +18,7 @@ use crate::catalog::newest::{Item, Kind, Newest};
 use crate::catalog::{Catalogs, LIST_MAX, OWN};
 use crate::common::abbreviated_list;
 use crate::common::as_changes;
+use crate::common::old_passwords;
 use crate::common::{AdminError, print_each, profile};
 
 /// A new group that has everything but its topics.
@@ -110,7 +111,8 @@ async fn prepare(
         match kind {
             Kind::User => {
                 let subject = item.to_string();
-                users.extend(model.users.get(name).filter(|_| !present.users.contains_key(name)));
+                let user = model.users.get(name).filter(|_| !present.users.contains_key(name));
+                users.extend(user.map(|user| (user, model.old_passwords.get(name))));
                 rights.extend(
                     model.rights.get(&subject).filter(|_| !present.rights.contains_key(&subject)),
                 );
@@ -122,13 +124,16 @@ async fn prepare(
         }
     }
     let topics = NewTopics::choose(admin, &cluster, &models, *all_topics).await?;
-    if users.iter().any(|user| user.password.is_none()) {
+    if users.iter().any(|(user, _)| user.password.is_none()) {
         let why = "only a super user can copy users: authenticate as one".to_owned();
         return Err(AdminError::Impossible(why));
     }
     check_and_copy_retention(admin, source, new, *force).await?;
-    for user in &users {
-        admin.create_user(to, user).await?;
+    for (user, old_password) in &users {
+        match old_password {
+            Some(old) => old_passwords::copy(admin, to, user, old).await?,
+            None => admin.create_user(to, user).await?,
+        }
     }
     for acl in &rights {
         admin.update_acl(to, acl).await?;

@@ -17,6 +17,7 @@ use crate::arguments::SyncBrokerGroupArgs;
 use crate::catalog::new_topics::{NewTopics, Scope};
 use crate::catalog::newest::{Item, Kind, Newest};
 use crate::catalog::{Catalog, Catalogs, OWN};
+use crate::common::old_passwords;
 use crate::common::table::{left, render};
 use crate::common::{AdminError, print_each};
 
@@ -181,10 +182,13 @@ async fn take(
             let Some(user) = model.users.get(name) else {
                 return Ok(admin.delete_user(to, name).await?);
             };
-            match own.users.get(name) {
-                None => admin.create_user(to, user).await?,
-                Some(known) if known != user => admin.update_user(to, user).await?,
-                Some(_) => {}
+            match (own.users.get(name), model.old_passwords.get(name)) {
+                (_, Some(old)) => old_passwords::copy(admin, to, user, old).await?,
+                (None, None) => admin.create_user(to, user).await?,
+                (Some(known), None) if known != user || own.old_passwords.contains_key(name) => {
+                    admin.update_user(to, user).await?;
+                }
+                (Some(_), None) => {}
             }
             let subject = item.to_string();
             set_rights(admin, to, &subject, own.rights.get(&subject), model.rights.get(&subject))

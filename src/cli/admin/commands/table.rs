@@ -200,28 +200,32 @@ commands! {
     deleteUser(UserArgs): Access 3, Required, [common.namesrv, place.broker], access::users::delete;
     /// Show a user.
     getUser(UserArgs): Access 4, Local, [common.namesrv, place.broker], access::users::get;
+    /// Show who signs as a user, and with which password.
+    ///
+    /// Each member knows what it has seen since its start. Fails if a member does not answer.
+    userConnection(UserArgs): Access 5, Local, [common.namesrv, place.broker], access::connections::show;
     /// List users.
-    listUser(ListUserArgs): Access 5, Local, [common.namesrv, place.broker], access::users::list;
+    listUser(ListUserArgs): Access 6, Local, [common.namesrv, place.broker], access::users::list;
     /// Copy users between broker groups.
-    copyUser(CopyUserArgs): Access 6, Required, [common.namesrv, from], access::users::copy;
+    copyUser(CopyUserArgs): Access 7, Required, [common.namesrv, from], access::users::copy;
     /// Add allow or deny rules for a user.
-    createAcl(UpdateAclArgs): Access 7, Required, [common.namesrv, place.broker],
+    createAcl(UpdateAclArgs): Access 8, Required, [common.namesrv, place.broker],
         access::rights::update("create acl to");
     /// The same as createAcl.
-    updateAcl(UpdateAclArgs): Access 8, Required, [common.namesrv, place.broker],
+    updateAcl(UpdateAclArgs): Access 9, Required, [common.namesrv, place.broker],
         access::rights::update("update acl to");
     /// Delete a user's ACL rules.
-    deleteAcl(DeleteAclArgs): Access 9, Required, [common.namesrv, place.broker], access::rights::delete;
+    deleteAcl(DeleteAclArgs): Access 10, Required, [common.namesrv, place.broker], access::rights::delete;
     /// Show a user's ACL.
-    getAcl(GetAclArgs): Access 10, Local, [common.namesrv, place.broker], access::rights::get;
+    getAcl(GetAclArgs): Access 11, Local, [common.namesrv, place.broker], access::rights::get;
     /// List ACLs.
-    listAcl(ListAclArgs): Access 11, Local, [common.namesrv, place.broker], access::rights::list;
+    listAcl(ListAclArgs): Access 12, Local, [common.namesrv, place.broker], access::rights::list;
     /// Copy ACLs between broker groups.
-    copyAcl(CopyAclArgs): Access 12, Required, [common.namesrv, from], access::rights::copy;
+    copyAcl(CopyAclArgs): Access 13, Required, [common.namesrv, from], access::rights::copy;
     /// Import users and ACLs from a RocketMQ 4 plain_acl.yml.
-    importAcl(ImportAclArgs): Access 13, Required, [common.namesrv, place.broker], access::import::run;
+    importAcl(ImportAclArgs): Access 14, Required, [common.namesrv, place.broker], access::import::run;
     /// Show admin changes: user, address, time, old and new value.
-    auditLog(AuditLogArgs): Access 14, Local, [common.namesrv, place.broker], access::audit::show;
+    auditLog(AuditLogArgs): Access 15, Local, [common.namesrv, place.broker], access::audit::show;
     /// Show cluster health on one screen.
     ///
     /// Exits with 0 if healthy, 1 on warnings, 2 on errors.

@@ -5,6 +5,7 @@ pub mod drain;
 mod error;
 pub mod known_groups;
 pub mod leader;
+pub mod old_passwords;
 mod place;
 pub mod profile;
 pub mod start;

@@ -27,6 +27,8 @@ const READ_COMMANDS: &[(&str, &str)] = &[
     ("topicStatus", "topic"),
     ("queryMsgByOffset", "topic brokerName queueId offset"),
     ("queryMsgTraceById", "msgId"),
+    ("getUser", "clusterName username"),
+    ("getAcl", "clusterName subject"),
     ("listUser", "clusterName"),
     ("listAcl", "clusterName"),
     ("auditLog", "clusterName"),
@@ -128,6 +130,12 @@ impl CommandRequest {
         if name == "consumeMessage" && !flags.contains_key("resendTo") {
             return refused(" without --resendTo");
         }
+        // These would read a password from the console's own terminal.
+        let has = |flag: &str| flags.contains_key(flag);
+        let changes_kind = has("userType") || has("userStatus");
+        if !has("password") && (name == "createUser" || (name == "updateUser" && !changes_kind)) {
+            return refused(" without --password");
+        }
         Ok(())
     }
 }
@@ -164,5 +172,16 @@ mod tests {
         let parsed = serde_json::from_value::<CommandRequest>(asked).unwrap().parse().unwrap();
         let AdminCommand::sendMessage(sent) = parsed.command else { panic!("another command") };
         assert_eq!((&*sent.topic, &*sent.body, sent.queue_id), ("-h", "x --qid=1", None));
+    }
+
+    #[test]
+    fn the_console_runs_no_command_that_would_read_a_password_from_its_terminal() {
+        let parses = |name: &str, flag: &str| {
+            let asked =
+                json!({"name": name, "flags": {"clusterName": "c", "username": "u", flag: "x"}});
+            serde_json::from_value::<CommandRequest>(asked).unwrap().parse().is_ok()
+        };
+        assert!(parses("createUser", "password") && parses("updateUser", "userStatus"));
+        assert!(!parses("createUser", "userType") && !parses("updateUser", "username"));
     }
 }
