@@ -59,6 +59,18 @@ await run({
     assert.deepEqual([user, resource], ["alice", "Topic:Mine"]);
   },
 
+  async "a changed password is in the audit log, and without List a user sees only its own account"() {
+    await open("audit");
+    await see("password: changed");
+    await admin("updateAcl -c RaftCluster -s User:alice -r Cluster:RaftCluster -a Get -d Allow");
+    await open("accounts");
+    await see("Seeing other users needs the right List");
+    await rows("Rights", "Topic:Mine").waitFor();
+    assert.equal(await rows("Users").count(), 1);
+    await open("audit");
+    await see("The audit log needs the right List");
+  },
+
   async "a right is removed, and a user is disabled and deleted"() {
     await changeUser("alice", "root", "root-secret");
     await open("accounts");

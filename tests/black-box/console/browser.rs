@@ -119,7 +119,7 @@ fn the_embedded_web_console_supports_login_and_stops_when_its_broker_is_killed()
     accounts::create_user(("stranger", "stranger-secret"), |words| cluster.ask_admin(words));
     let address = cluster.grpc_addresses()[0];
     poll::until("the console serves", LIMIT, || TcpStream::connect(address).ok());
-    browser.play("accounts", 5, &format!("https://{address}/"), |_, words| admin(&cluster, words));
+    browser.play("accounts", 6, &format!("https://{address}/"), |_, words| admin(&cluster, words));
     cluster.kill(0);
     poll::until("the console has ended", LIMIT, || TcpStream::connect(address).err());
 }

@@ -76,9 +76,12 @@ export async function brokerTable(name, key = "", ofAllMembers = false) {
 export const clustersOf = (brokers) => [...new Set(brokers.map((broker) => broker.cluster))];
 
 /** The `rows` that a command lists in all `clusters`, each with its `clusterName`. */
-export async function listed(name) {
+export async function listed(name, flags = {}) {
   const clusters = clustersOf(await call("brokers"));
   const ofCluster = async (clusterName) =>
-    (await command(name, { clusterName })).map((row) => ({ ...row, clusterName }));
+    (await command(name, { clusterName, ...flags })).map((row) => ({ ...row, clusterName }));
   return { clusters, rows: (await Promise.all(clusters.map(ofCluster))).flat() };
 }
+
+/** Whether a broker has refused a command because the user lacks a right on the cluster. */
+export const lacksClusterRight = (error) => error.message.includes("has no permission to access Cluster:");

@@ -247,6 +247,8 @@ export default {
   Type: "类型",
   "Type {0} to confirm": "请输入 {0} 以确认",
   Unchanged: "无变化",
+  "Seeing other users needs the right List on the cluster.": "查看其他用户需要集群的 List 权限。",
+  "The audit log needs the right List on the cluster.": "查看审计日志需要集群的 List 权限。",
   Unknown: "未知",
   Until: "结束时间",
   User: "用户",

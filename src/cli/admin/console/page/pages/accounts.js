@@ -10,8 +10,8 @@ import {
   setRight,
   TYPES,
 } from "../acts/accounts.js";
-import { listed } from "../api.js";
-import { badge } from "../parts/small.js";
+import { lacksClusterRight, listed, session } from "../api.js";
+import { badge, empty } from "../parts/small.js";
 import { buttons, table, text } from "../parts/table.js";
 import { t } from "../words.js";
 
@@ -39,13 +39,22 @@ export default function accounts() {
     everyMs: 10_000,
     load,
     actions: ({ clusters }) => createUser(clusters),
-    view: ({ users, rights }) => [userList(users), rightList(rights)],
+    view: ({ users, rights, isOwn }) => [
+      isOwn && empty(t("Seeing other users needs the right List on the cluster.")),
+      userList(users),
+      rightList(rights),
+    ],
   };
 }
 
 async function load() {
-  const [users, acls] = await Promise.all([listed("listUser"), listed("listAcl")]);
+  const own = (error) => {
+    if (!lacksClusterRight(error)) throw error;
+    const { user } = session;
+    return Promise.all([listed("getUser", { username: user }), listed("getAcl", { subject: `User:${user}` }), true]);
+  };
+  const [users, acls, isOwn] = await Promise.all([listed("listUser"), listed("listAcl")]).catch(own);
   const rules = ({ policies, ...whose }) =>
     policies.flatMap(({ entries }) => entries.map((entry) => ({ ...whose, ...entry })));
-  return { clusters: users.clusters, users: users.rows, rights: acls.rows.flatMap(rules) };
+  return { clusters: users.clusters, users: users.rows, rights: acls.rows.flatMap(rules), isOwn };
 }

@@ -1,7 +1,8 @@
 // What operators have changed, here or with any other tool.
 
-import { listed } from "../api.js";
+import { lacksClusterRight, listed } from "../api.js";
 import { h } from "../dom.js";
+import { empty } from "../parts/small.js";
 import { moment, prose, table, text } from "../parts/table.js";
 import { NONE, t } from "../words.js";
 
@@ -22,8 +23,11 @@ export default function audit() {
     ),
     prose(t("Before → after"), difference, (change) => h("code.change", change)),
   ]);
-  return { title: t("Audit log"), everyMs: 10_000, load: () => listed("auditLog"), view: ({ rows }) => list(rows) };
+  const view = ({ rows }) => (rows ? list(rows) : empty(t("The audit log needs the right List on the cluster.")));
+  return { title: t("Audit log"), everyMs: 10_000, load, view };
 }
+
+const load = () => listed("auditLog").catch((error) => (lacksClusterRight(error) ? {} : Promise.reject(error)));
 
 /** Of settings in JSON those that changed; of anything else both texts. */
 function difference({ before, after }) {
@@ -31,6 +35,8 @@ function difference({ before, after }) {
   const arrow = (from, to) => `${from || NONE} → ${to || NONE}`;
   if (!old || !now) return before || after ? arrow(before, after) : NONE;
   const changes = Object.keys({ ...old, ...now }).flatMap((key) => {
+    // Records hold no password. The broker says in words what has happened to it.
+    if (key === "password") return `${key}: ${now[key]}`;
     const [from, to] = [JSON.stringify(old[key]), JSON.stringify(now[key])];
     return from === to ? [] : `${key}: ${arrow(from, to)}`;
   });
