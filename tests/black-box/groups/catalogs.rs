@@ -150,3 +150,32 @@ fn a_new_group_does_not_decide_on_a_grpc_sign_in_until_it_has_the_accounts() {
     site.order("addBrokerGroup -g b");
     assert_eq!(check(), response::NO_PERMISSION);
 }
+
+#[test]
+fn copies_of_a_user_keep_its_old_password_and_a_missed_end_of_it_is_repaired() {
+    let mut site = Site::start(&["a", "b"], accounts::SETTINGS);
+    let is_valid = |site: &Site, group, password| {
+        let own =
+            ["getUser", "-u", "ann", "-b", &site.address(group).to_string()].map(str::to_owned);
+        admin::run_as(("ann", password), &own).success()
+    };
+    let has_both =
+        |site: &Site, group| is_valid(site, group, "old") && is_valid(site, group, "new");
+    site.order("updateTopic -c Site -t Orders");
+    site.order("createUser -c Site -u ann -p old");
+    let a = site.address("a").to_string();
+    site.order(&format!("updateUser -b {a} -u ann -p new --keepOldPassword 1h"));
+    site.order("syncBrokerGroup -g b --apply");
+    assert!(has_both(&site, "b"));
+    site.add("c", "");
+    site.order("addBrokerGroup -g c");
+    assert!(has_both(&site, "c"));
+    site.order(&format!("deleteUser -b {} -u ann", site.address("c")));
+    site.order(&format!("copyUser -f {a} -t {} -u ann", site.address("c")));
+    assert!(has_both(&site, "c"));
+    for address in [a, site.address("c").to_string()] {
+        site.order(&format!("updateUser -b {address} -u ann --dropOldPassword"));
+    }
+    site.order("syncBrokerGroup -g b --apply");
+    assert!(!is_valid(&site, "b", "old") && is_valid(&site, "b", "new"));
+}

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::link::CLIENT_ADDRESS;
 use super::site::{GROUP, OPERATOR};
-use super::tenants::{Tenants, position, producer_settings, properties};
+use super::tenants::{Tenants, marked_rule, position, producer_settings, properties};
 
 const PULL: &str =
     "consumerGroup topic queueId queueOffset maxMsgNums sysFlag commitOffset subscription";
@@ -54,7 +54,8 @@ fn fields_of(code: i32) -> &'static str {
         103 | 104 | 205 | 224 | 322 | 327 | 901 | 904 | 1002 | 1005 | 1006 | 9002 | 9020 | 9022 => {
             MEMBER
         }
-        3001..=3010 => "username subject",
+        3001..=3010 | 9051 => "username subject raftOldPasswords=true",
+        9050 => "username keepMs",
         9025 => "brokerName brokerAddr raftId=1 exitCode=3 reason=drawn",
         9023 => "retired=false",
         9026 => "add=n0-127.0.0.1:1",
@@ -147,9 +148,11 @@ impl Draw<'_> {
             let decision = if allows { "Allow" } else { "Deny" };
             (!actions.is_empty()).then(|| json!({"resource": resource, "actions": actions, "decision": decision, "sourceIps": addresses}))
         };
-        let looks = json!({"resource": "Cluster:*", "actions": ["Get"], "decision": "Allow", "sourceIps": []});
         let reads = json!({"resource": "Group:TOOLS_CONSUMER", "actions": ["Sub"], "decision": "Allow", "sourceIps": []});
-        resources.into_iter().filter_map(rule).chain([looks, reads]).collect()
+        let rules = Vec::from_iter(resources.into_iter().filter_map(rule));
+        let actions = if self.dice.one_in(3) { &["Get", "List"][..] } else { &["Get"] };
+        let looks = json!({"resource": "Cluster:*", "actions": actions, "decision": "Allow", "sourceIps": []});
+        [rules, vec![looks, reads, marked_rule(&self.tenants.users[2])]].concat()
     }
 
     fn topic(&mut self) -> String {
@@ -217,6 +220,7 @@ impl Draw<'_> {
             "filter" => of(&["#"]),
             "queue" => format!("{}kept", tenants.prefix),
             "member" => of(&["n1"]),
+            "keepMs" => of(&["0", "60000"]),
             "password" | "body" => of(&["drawn"]),
             "resources" => of(&["Topic:*"]),
             "actions" => of(&["All"]),
@@ -307,7 +311,7 @@ impl Draw<'_> {
             400 | 401 => {
                 json!({"consumerGroup": group, "topic": topic, "clientId": client, "mode": "POP"})
             }
-            3001 | 3002 => json!({"password": "drawn", "userType": "Super"}),
+            3001 | 3002 | 9050 => json!({"password": "drawn", "userType": "Super"}),
             3006 | 3007 => {
                 json!({"policies": [{"entries": [{"resource": "*", "actions": ["All"], "decision": "Allow"}]}]})
             }

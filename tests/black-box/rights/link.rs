@@ -64,9 +64,19 @@ impl Remoting {
 
     /// Sends a request. Until its answer comes, the server's own requests are answered with success.
     pub fn call(&mut self, signer: Signer<'_>, code: i32, fields: Value, body: &[u8]) -> Frame {
+        self.tell(signer, code, fields, body);
+        self.answer()
+    }
+
+    /// Sends a request without waiting for its answer.
+    pub fn tell(&mut self, signer: Signer<'_>, code: i32, fields: Value, body: &[u8]) {
         let request = request_frame(code, fields, body);
         let request = if let Some(user) = signer.0 { signed(request, user) } else { request };
         self.wire.send(request).unwrap();
+    }
+
+    /// Waits for the next answer.
+    pub fn answer(&mut self) -> Frame {
         loop {
             if let Some(answer) = self.read() {
                 return answer;

@@ -6,10 +6,12 @@ mod draw;
 mod gateways;
 mod link;
 mod names;
+mod passwords;
 mod paths;
 mod round;
 mod site;
 mod tenants;
+mod waiting;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,8 +21,8 @@ use self::site::Site;
 /// The seeds of the rounds, unless `RAFTMQ_RIGHTS_SEEDS` names others as `A..B`.
 const SEEDS: &str = "0..32";
 const ROUNDS_AT_ONCE: usize = 6;
-/// Requests that must return messages to an authorized user, which proves that the test would detect a leak.
-const SHOWING: [&str; 10] = [
+/// Requests that must return messages or rules to an authorized user, which proves that the test would detect a leak.
+const SHOWING: [&str; 13] = [
     "PULL_MESSAGE",
     "POP_MESSAGE",
     "PEEK_MESSAGE",
@@ -29,6 +31,9 @@ const SHOWING: [&str; 10] = [
     "a broker's request",
     "ReceiveMessage",
     "the console's messages",
+    "AUTH_GET_ACL",
+    "AUTH_LIST_ACL",
+    "GET_AUDIT_LOG",
     "MQTT",
     "AMQP",
 ];

@@ -15,13 +15,13 @@ use super::tenants::{position, producer_settings, properties, sending};
 use crate::support::accounts::SETTINGS;
 use crate::support::poll;
 
-const ANN: Signer<'static> = Signer(Some(("ann", "ann-secret")));
-const ROOT: Signer<'static> = Signer(Some(OPERATOR));
-const GRPC_UNAUTHORIZED: i64 = 40_100;
+pub const ANN: Signer<'static> = Signer(Some(("ann", "ann-secret")));
+pub const ROOT: Signer<'static> = Signer(Some(OPERATOR));
+pub const GRPC_UNAUTHORIZED: i64 = 40_100;
 const GRPC_FORBIDDEN: i64 = 40_300;
 
 /// A group with the topics `Pay` and `News`, and the user `ann` with these rules.
-fn site(members: usize, rules: &[&str]) -> Site {
+pub fn site(members: usize, rules: &[&str]) -> Site {
     let site = Site::with_group(members, SETTINGS);
     site.order("createUser -c RaftCluster -u ann -p ann-secret");
     for topic in ["Pay", "News"] {
@@ -42,7 +42,7 @@ fn pull(server: &mut Remoting, signer: Signer<'_>, topic: &str) -> Frame {
     server.call(signer, request::PULL_MESSAGE, fields, b"")
 }
 
-fn grpc_send(front: &mut Grpc, signer: Signer<'_>, client: &str) -> i64 {
+pub fn grpc_send(front: &mut Grpc, signer: Signer<'_>, client: &str) -> i64 {
     let message =
         Proto::new().with(1, Proto::named("Pay")).with(3, Proto::new().with_text(3, "id"));
     front

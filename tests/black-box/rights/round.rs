@@ -18,7 +18,7 @@ use super::draw::Draw;
 use super::gateways::{self, Visitor};
 use super::link::{Browser, CLIENT_ADDRESS, GRPC_OK, Grpc, OpenCall, Remoting, Signer};
 use super::site::{Addresses, FORMER, OPERATOR};
-use super::tenants::{Tenants, producer_settings};
+use super::tenants::{FAR_MS, Tenants, producer_settings};
 use crate::support::accounts::ROOT;
 
 pub const REQUESTS: usize = 1_000;
@@ -43,6 +43,8 @@ pub struct Report {
 
 struct Judge<'a> {
     rights: Rights,
+    /// The user, if it signs with a valid password.
+    user: Option<&'a str>,
     story: String,
     report: &'a mut Report,
 }
@@ -50,7 +52,7 @@ struct Judge<'a> {
 impl Judge<'_> {
     fn heard(&mut self, what: &str, bytes: &[u8], example: impl Fn() -> String) {
         for marker in Marker::all_in(bytes) {
-            if self.rights.may_see(&marker) {
+            if self.rights.may_see_as(self.user, &marker) {
                 self.report.shown.insert(what.to_owned());
             } else {
                 let text = marker.text();
@@ -86,24 +88,35 @@ fn rights(rules: &[Value]) -> Rights {
 
 pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
     let mut tenants = Tenants::set_up(site, seed);
-    let (user, password) = (format!("{}user", tenants.prefix), "secret");
+    let (user, password) = (tenants.users[2].clone(), "secret");
     // The console signs in one user at a time, and brokers see its address.
     let has_console = seed % 8 == 1;
     let mut draw = Draw { dice: Dice(seed), tenants: &tenants };
     let rules = draw.rules(seed % 6 == 2, !has_console);
     let mut dice = draw.dice;
     tenants.create_user(&user, password);
-    let acl = json!({"subject": format!("User:{user}"), "policies": [{"entries": rules}]});
-    tenants.order(request::AUTH_CREATE_ACL, json!({}), acl);
-    let (signer, rights) = match seed % 24 {
-        3 => (Signer::NOBODY, Rights::default()),
-        9 => (Signer::of((&user, "wrong")), Rights::default()),
-        15 => (Signer::of(FORMER), Rights::default()),
-        21 => (Signer::of(ROOT), Rights::default()),
-        _ => (Signer::of((&user, password)), rights(&rules)),
+    // In these rounds the user signs with an old password, which is valid or has expired.
+    match seed % 24 {
+        5 | 17 => tenants.rotate(&user, &Marker::Private.text(), FAR_MS),
+        11 => tenants.rotate(&user, &Marker::Private.text(), 1),
+        _ => {}
+    }
+    tenants.set_rules(&user, &rules);
+    let (signer, is_valid) = match seed % 24 {
+        3 => (Signer::NOBODY, false),
+        9 => (Signer::of((&user, "wrong")), false),
+        11 => (Signer::of((&user, password)), false),
+        15 => (Signer::of(FORMER), false),
+        21 => (Signer::of(ROOT), false),
+        _ => (Signer::of((&user, password)), true),
     };
-    let mut judge =
-        Judge { story: format!("seed {seed}: {signer:?} with {rights:?}"), rights, report };
+    let rights = if is_valid { rights(&rules) } else { Rights::default() };
+    let mut judge = Judge {
+        story: format!("seed {seed}: {signer:?} with {rights:?}"),
+        rights,
+        user: is_valid.then_some(&*user),
+        report,
+    };
 
     let mut servers =
         Vec::from_iter(MACHINES.map(|(machine, role)| (role, Remoting::to(site.broker(machine)))));
@@ -121,7 +134,7 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
     let visitor =
         Visitor::arrive(site, MACHINES[seed as usize % MACHINES.len()].0, signer, &tenants);
     tenants.broadcast();
-    let before = tenants.picture(&user);
+    let before = tenants.picture();
     for (protocol, heard) in visitor.leave(&tenants) {
         judge.heard(protocol, &heard, String::new);
     }
@@ -185,7 +198,7 @@ pub fn play(site: &Addresses, seed: u64, report: &mut Report) {
         judge.heard(method, &call.heard, || format!("the {role}"));
     }
     drop((servers, fronts, producer));
-    let after = tenants.picture(&user);
+    let after = tenants.picture();
     let changed =
         before.iter().filter(|(key, seen)| after[*key] != **seen).map(|(key, _)| key.clone());
     for (part, aspect) in Vec::from_iter(changed).into_iter().chain(tenants.disturbed()) {

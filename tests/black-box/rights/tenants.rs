@@ -14,7 +14,7 @@ use super::site::{Addresses, GROUP, OPERATOR};
 use crate::support::poll;
 
 /// Longer than a round.
-const FAR_MS: i64 = 3_600_000;
+pub const FAR_MS: i64 = 3_600_000;
 
 /// A snapshot of the observed state, by part and aspect.
 pub type Picture = BTreeMap<(Part, &'static str), String>;
@@ -47,8 +47,8 @@ pub struct Tenants {
     pub holder: String,
     /// Whether another client has acquired the lock of `holder`.
     was_unlocked: bool,
-    /// A user with a marker as its password, and one that does not exist.
-    pub users: [String; 2],
+    /// A user with markers in both of its passwords, one that does not exist, and the round's own.
+    pub users: [String; 3],
     /// The ids of all messages, and their offsets in the queues in which they were stored.
     pub stored: Vec<(String, i64)>,
     /// The position and the unique key of each message, by which an output names it.
@@ -85,6 +85,12 @@ pub fn popping(group: &str, topic: &str, invisible_ms: i64) -> Value {
     })
 }
 
+/// A rule without effect, whose resource shows whose rules a response holds.
+pub fn marked_rule(user: &str) -> Value {
+    let resource = format!("Group:{}", Marker::Account(user.to_owned()).text());
+    json!({"resource": resource, "actions": ["Get"], "decision": "Deny", "sourceIps": []})
+}
+
 /// The first command of a gRPC producer.
 pub fn producer_settings(topic: &str) -> Proto {
     let publishing = Proto::new().with(1, Proto::named(topic));
@@ -110,7 +116,7 @@ impl Tenants {
             client: name("client"),
             holder: name("holder"),
             was_unlocked: false,
-            users: ["other", "new"].map(name),
+            users: ["other", "new", "user"].map(name),
             stored: Vec::new(),
             inputs: Vec::new(),
             halves: Vec::new(),
@@ -141,7 +147,10 @@ impl Tenants {
                 json!({"groupName": group}),
             );
         }
-        self.create_user(&self.users[0].clone(), &Marker::Private.text());
+        let (other, private) = (self.users[0].clone(), Marker::Private.text());
+        self.create_user(&other, &private);
+        self.rotate(&other, &format!("{private}2"), FAR_MS);
+        self.set_rules(&other, &[marked_rule(&other)]);
         self.send(&lite, &Marker::Message(lite.clone()), &[("__LITE_TOPIC", "x")]);
         for (topic, group) in [(&a, &g), (&b, &h)] {
             self.fill_topic(topic, group);
@@ -227,6 +236,17 @@ impl Tenants {
         );
     }
 
+    /// Gives a user a new password, and keeps the old one for a time.
+    pub fn rotate(&mut self, user: &str, password: &str, keep_ms: i64) {
+        let fields = json!({"username": user, "keepMs": keep_ms});
+        self.order(request::ROTATE_PASSWORD, fields, json!({"password": password}));
+    }
+
+    pub fn set_rules(&mut self, user: &str, rules: &[Value]) {
+        let acl = json!({"subject": format!("User:{user}"), "policies": [{"entries": rules}]});
+        self.order(request::AUTH_CREATE_ACL, json!({}), acl);
+    }
+
     /// Whether a client gets the lock of the second group on the second topic.
     fn lock(&mut self, client: &str) -> bool {
         let queue = json!({"topic": self.topics[1], "brokerName": GROUP, "queueId": 0});
@@ -273,7 +293,7 @@ impl Tenants {
     }
 
     /// Looks at all parts of the state that the round's requests name.
-    pub fn picture(&mut self, user: &str) -> Picture {
+    pub fn picture(&mut self) -> Picture {
         let mut picture = Picture::new();
         let (topics, groups) = (self.topics.clone(), self.groups.clone());
         for (at, topic) in topics.iter().chain(&self.derived.clone()).enumerate() {
@@ -314,7 +334,11 @@ impl Tenants {
             }
         }
         let mut accounts = String::new();
-        for user in self.users.clone().iter().map(String::as_str).chain([user]) {
+        let rotated = json!({"username": self.users[0], "raftOldPasswords": true});
+        let rotated = self.order(request::AUTH_GET_USER, rotated, "").body;
+        accounts += &serde_json::from_slice::<Value>(&rotated).unwrap()["oldPassword"]["untilMs"]
+            .to_string();
+        for user in self.users.clone() {
             accounts += &self.look(request::AUTH_GET_USER, json!({"username": user}));
             accounts +=
                 &self.look(request::AUTH_GET_ACL, json!({"subject": format!("User:{user}")}));

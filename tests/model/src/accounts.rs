@@ -29,7 +29,9 @@ pub enum Marker {
     Half(String),
     /// Planted in a topic's message that is also in a light queue or a dead letter topic.
     AlsoIn(String, String),
-    /// Planted in a password, or in a reply to another client.
+    /// Planted in the rules of a user, and so in the audit log.
+    Account(String),
+    /// Planted in a password, an old password, or in a reply to another client.
     Private,
 }
 
@@ -55,6 +57,7 @@ impl Marker {
             Marker::Message(topic) => format!("<<message;{topic}>>"),
             Marker::Half(topic) => format!("<<half;{topic}>>"),
             Marker::AlsoIn(topic, other) => format!("<<also;{topic};{other}>>"),
+            Marker::Account(user) => format!("<<account;{user}>>"),
             Marker::Private => "<<private>>".to_owned(),
         }
     }
@@ -66,6 +69,7 @@ impl Marker {
             ["message", topic] => Some(Marker::Message(topic.into())),
             ["half", topic] => Some(Marker::Half(topic.into())),
             ["also", topic, other] => Some(Marker::AlsoIn(topic.into(), other.into())),
+            ["account", user] => Some(Marker::Account(user.into())),
             ["private"] => Some(Marker::Private),
             _ => None,
         };
@@ -109,8 +113,14 @@ impl Rights {
                     |rule: &Rule| !other.starts_with("%DLQ%") || rule.resource.contains("%DLQ%");
                 self.reading(topic).is_some() || self.reading(other).is_some_and(is_meant)
             }
+            Marker::Account(_) => self.may("Cluster", "RaftCluster", &["List"]),
             Marker::Private => false,
         }
+    }
+
+    /// Like [`Rights::may_see`], for a caller who has signed as `user` with a valid password.
+    pub fn may_see_as(&self, user: Option<&str>, marker: &Marker) -> bool {
+        self.may_see(marker) || matches!(marker, Marker::Account(of) if Some(&**of) == user)
     }
 
     /// Returns whether the user is authorized to change this part of the cluster's state.
@@ -175,5 +185,16 @@ mod tests {
         assert_eq!(Marker::all_in(answer.as_bytes()), markers);
         assert_eq!(markers.map(|marker| rights.may_see(&marker)), [true, false, false]);
         assert!(!rights.may_change(&Part::Messages("News".into())));
+    }
+
+    #[test]
+    fn another_users_rules_need_list_on_the_cluster() {
+        let with = |action| {
+            Rights(vec![Rule { resource: "Cluster:*".into(), actions: vec![action], allows: true }])
+        };
+        let of_ann = Marker::Account("ann".into());
+        assert!(with("List").may_see_as(Some("bob"), &of_ann));
+        assert!(!with("Get").may_see_as(Some("bob"), &of_ann));
+        assert!(Rights::default().may_see_as(Some("ann"), &of_ann));
     }
 }
