@@ -32,9 +32,20 @@ impl Balancers {
         #[cfg(not(madsim))]
         if self.contains(peer.ip()) {
             // Boxed to keep the per-connection future small.
-            return Ok(Box::pin(crate::proxy_header::read(stream)).await?.unwrap_or(peer));
+            let named = Box::pin(crate::proxy_header::read(stream)).await?.unwrap_or(peer);
+            return Ok(seen_from_here(named, peer.ip(), stream.local_addr()?.ip()));
         }
         Ok(peer)
+    }
+}
+
+/// A loopback address in a header means the balancer's machine, which need not be this one.
+#[cfg(not(madsim))]
+fn seen_from_here(client: SocketAddr, balancer: IpAddr, own: IpAddr) -> SocketAddr {
+    let is_loopback = |address: IpAddr| address.to_canonical().is_loopback();
+    match is_loopback(client.ip()) && !is_loopback(balancer) && balancer != own {
+        true => SocketAddr::new(balancer, client.port()),
+        false => client,
     }
 }
 
@@ -96,6 +107,22 @@ mod tests {
                 seen("127.0.0.1", health_check).await.unwrap(),
                 ("127.0.0.1".into(), Vec::new())
             );
+        }
+    }
+
+    #[test]
+    fn a_loopback_client_of_a_balancer_on_another_machine_counts_as_that_machine() {
+        for (client, balancer, expected) in [
+            ("127.0.0.1:7", "192.0.2.9", "192.0.2.9:7"),
+            ("[::1]:7", "192.0.2.9", "192.0.2.9:7"),
+            ("[::ffff:127.0.0.1]:7", "192.0.2.9", "192.0.2.9:7"),
+            ("192.0.2.7:7", "192.0.2.9", "192.0.2.7:7"),
+            ("127.0.0.1:7", "192.0.2.1", "127.0.0.1:7"),
+            ("127.0.0.5:7", "127.0.0.1", "127.0.0.5:7"),
+        ] {
+            let own = [192, 0, 2, 1].into();
+            let seen = seen_from_here(client.parse().unwrap(), balancer.parse().unwrap(), own);
+            assert_eq!(seen.to_string(), expected);
         }
     }
 
