@@ -3,7 +3,7 @@
 //! Invariant: the number of connections is bounded, and so are the size of a request's head and the time to send it.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -63,10 +63,22 @@ pub async fn serve<Answer: Future<Output = io::Result<Response>>>(
     options: Options,
     respond: impl Fn(Request, Client) -> Answer,
 ) -> ! {
-    let permits = Arc::new(Semaphore::new(options.connections_max));
+    serve_with_strangers(listener, options, |_| true, respond).await
+}
+
+/// Like [`serve`], but clients that are not trusted have as many slots of their own, so that they cannot keep the others
+/// out. Their connections beyond the maximum are closed at once.
+pub async fn serve_with_strangers<Answer: Future<Output = io::Result<Response>>>(
+    listener: TcpListener,
+    options: Options,
+    is_trusted: impl Fn(IpAddr) -> bool,
+    respond: impl Fn(Request, Client) -> Answer,
+) -> ! {
+    let slots = || Arc::new(Semaphore::new(options.connections_max));
+    let permits = Permits { trusted: slots(), strangers: slots() };
     let mut connections = FuturesUnordered::new();
     loop {
-        let mut next = pin!(accept(&listener, &permits, options.closes_excess));
+        let mut next = pin!(accept(&listener, &permits, &is_trusted, options.closes_excess));
         let (stream, client) = loop {
             tokio::select! {
                 accepted = &mut next => break accepted,
@@ -79,19 +91,27 @@ pub async fn serve<Answer: Future<Output = io::Result<Response>>>(
     }
 }
 
+struct Permits {
+    trusted: Arc<Semaphore>,
+    strangers: Arc<Semaphore>,
+}
+
 async fn accept(
     listener: &TcpListener,
-    permits: &Arc<Semaphore>,
+    permits: &Permits,
+    is_trusted: &impl Fn(IpAddr) -> bool,
     closes_excess: bool,
 ) -> (TcpStream, Client) {
     loop {
         if !closes_excess {
             // Only this function takes permits, so the permit is still free after the accept.
-            drop(permits.acquire().await);
+            drop(permits.trusted.acquire().await);
         }
         match listener.accept().await {
             Ok((stream, address)) => {
-                if let Ok(permit) = Arc::clone(permits).try_acquire_owned() {
+                let own =
+                    if is_trusted(address.ip()) { &permits.trusted } else { &permits.strangers };
+                if let Ok(permit) = Arc::clone(own).try_acquire_owned() {
                     return (stream, Client { address, _permit: Arc::new(permit) });
                 }
             }
@@ -207,6 +227,23 @@ mod tests {
         let (address, mut clients) = start(Options { closes_excess: true, ..OPTIONS }).await;
         let _first = (get(address, "/stall").await, clients.recv().await);
         assert_eq!(rest(get(address, "/").await).await, "");
+    }
+
+    #[tokio::test]
+    async fn strangers_at_their_maximum_do_not_delay_a_trusted_client() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let is_trusted = move |client| client == address.ip();
+        let done = |_, _| async { Ok(Response::new("done".into())) };
+        tokio::spawn(serve_with_strangers(listener, OPTIONS, is_trusted, done));
+        let stranger = async || {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
+            socket.connect(address).await.unwrap()
+        };
+        let _silent = stranger().await;
+        assert_eq!(rest(stranger().await).await, "");
+        assert!(rest(get(address, "/").await).await.ends_with("done"));
     }
 
     #[tokio::test]

@@ -16,6 +16,7 @@ pub mod keepalive;
 pub mod networks;
 #[cfg(not(madsim))]
 mod proxy_header;
+pub mod refusals;
 pub mod remoting;
 pub mod request_limits;
 pub mod spare_port;

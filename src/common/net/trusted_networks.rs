@@ -38,11 +38,11 @@ struct Refusal {
     logged_at: Instant,
 }
 
-/// The refusal of a client. Its text is sent to the client.
+/// The refusal of a client. Its text is sent to the client, and has to fit the 255 bytes of an AMQP error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0} may not use this server without an account: sign in to a site with accounts, or add the \
-     client's network to the server's config file, as in trustedNetworks={0}"
+    "{0} is not served without an account: use accounts (authenticationEnabled), or add its \
+     network to the server's config file, as in trustedNetworks={0}"
 )]
 pub struct Untrusted(pub IpAddr);
 
@@ -80,10 +80,16 @@ impl TrustedNetworks {
         *self.members.write() = addresses.into_iter().map(|it| it.to_canonical()).collect();
     }
 
-    /// Returns the addresses that were refused within the last hour.
+    /// Returns the addresses that were refused within the last hour, except members that have become known since.
     pub fn refused_lately(&self) -> Vec<IpAddr> {
         let refused = self.refused.lock();
-        refused.iter().filter(|it| it.at.elapsed() < REFUSED_KEPT).map(|it| it.address).collect()
+        let recent = refused.iter().filter(|it| it.at.elapsed() < REFUSED_KEPT);
+        recent.map(|it| it.address).filter(|it| !self.members.read().contains(it)).collect()
+    }
+
+    /// Returns whether a refusal was recorded after this time.
+    pub fn has_refused_since(&self, since: Instant) -> bool {
+        self.refused.lock().iter().any(|it| it.at > since)
     }
 
     fn is_own(&self, address: IpAddr) -> bool {
@@ -128,4 +134,37 @@ fn own_addresses() -> BTreeSet<IpAddr> {
 #[cfg(madsim)]
 fn own_addresses() -> BTreeSet<IpAddr> {
     BTreeSet::new()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ip(text: &str) -> IpAddr {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn only_this_machine_the_members_and_the_listed_networks_are_trusted() {
+        let networks = TrustedNetworks::new("198.51.100.0/24".parse().unwrap());
+        networks.set_members([ip("::ffff:203.0.113.1")]);
+        let named = ["127.0.0.2", "::1", "::ffff:198.51.100.9", "203.0.113.1"].map(ip);
+        assert!(named.into_iter().chain(own_addresses()).all(|it| networks.trusts(it)));
+        assert!(
+            !["203.0.113.2", "2001:db8::1", "0.0.0.0"].iter().any(|it| networks.trusts(ip(it)))
+        );
+        networks.set_members([]);
+        assert_eq!(networks.check(ip("::ffff:203.0.113.1")), Err(Untrusted(ip("203.0.113.1"))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refused_addresses_are_bounded_in_number_and_age_and_logged_once_a_minute() {
+        let networks = TrustedNetworks::default();
+        let logged = || (0..=255).filter(|last| networks.note([203, 0, 113, *last].into())).count();
+        assert_eq!([logged(), logged()], [REFUSED_MAX, 0]);
+        tokio::time::advance(REPEAT_LOG).await;
+        assert_eq!([logged(), networks.refused_lately().len()], [REFUSED_MAX; 2]);
+        tokio::time::advance(REFUSED_KEPT).await;
+        assert!(networks.refused_lately().is_empty());
+    }
 }

@@ -18,6 +18,7 @@ mod json_header;
 pub mod limits;
 mod outbound;
 mod pending;
+mod refusal;
 mod responder;
 mod server;
 mod shortcut;

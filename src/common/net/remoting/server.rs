@@ -25,9 +25,11 @@ use super::limits::{
     IDLE_CLOSE, IDLE_SWEEPS,
 };
 use super::shortcut::Shortcut;
-use super::socket;
+use super::{refusal, socket};
 use crate::balancers::Balancers;
+use crate::refusals::Refusals;
 use crate::tls::{Port, Stream};
+use crate::trusted_networks::TrustedNetworks;
 
 /// The limits and the TLS of a server.
 #[derive(Debug, Clone)]
@@ -46,6 +48,8 @@ pub struct ServerOptions {
     pub connections_per_address_max: usize,
     /// If set, the port accepts TLS, either alongside plaintext or exclusively.
     pub tls: Option<Port>,
+    /// If set, only these addresses are served. The requests of others are refused, and never reach the handler.
+    pub trusted_networks: Option<Arc<TrustedNetworks>>,
 }
 
 impl Default for ServerOptions {
@@ -58,6 +62,7 @@ impl Default for ServerOptions {
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             connections_per_address_max: 0,
             tls: None,
+            trusted_networks: None,
         }
     }
 }
@@ -76,6 +81,7 @@ pub(super) struct Shared {
     /// Number of load balancer connections whose PROXY header is still being read.
     opening: AtomicUsize,
     admission: Arc<Admission>,
+    refusals: Refusals,
     limit_per_address: Arc<AddressLimit>,
     backlog: Arc<Backlog>,
     /// Held by an accepting task until the new connection is in `connections`, so that each connection is counted.
@@ -109,6 +115,7 @@ impl RemotingServer {
             balancers: Mutex::default(),
             opening: AtomicUsize::new(0),
             admission: Arc::default(),
+            refusals: Refusals::default(),
             last_id: Mutex::default(),
             is_stopping: watch::Sender::new(false),
             ended: Notify::new(),
@@ -307,6 +314,12 @@ fn identify(stream: TcpStream, peer: SocketAddr, shared: &Arc<Shared>) {
 }
 
 fn serve(stream: TcpStream, client: SocketAddr, shared: &Arc<Shared>) {
+    if let Some(networks) = &shared.options.trusted_networks
+        && let Err(untrusted) = networks.check(client.ip())
+    {
+        let (tls, networks) = (shared.options.tls.clone(), Arc::clone(networks));
+        return shared.refusals.spawn(stream, |it| refusal::tell(it, tls, networks, untrusted));
+    }
     let mut last_id = shared.last_id.lock();
     let connections = shared.connections.lock().len();
     let connections_max = shared.options.connections_max;
