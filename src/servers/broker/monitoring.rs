@@ -1,12 +1,15 @@
 //! Answers monitoring systems: GET of a few paths, one request for each connection.
 //!
-//! Invariant: the number of connections is bounded, and so are the memory and time that each takes.
+//! Invariant: the number of connections is bounded, and so are the memory and time that each takes. An address
+//! that is not trusted learns only the status codes of the health probes.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::{Method, StatusCode, header};
 use raftmq_net::http_server::{self, Options, Request, Response};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use tokio::net::TcpListener;
 use tokio::time::Duration;
 
@@ -33,6 +36,8 @@ pub struct Answer {
 pub trait Site: Send + Sync + 'static {
     /// The response to a GET of a path; none if the path does not exist. The call may take a while.
     fn get(&self, path: &str) -> Option<Answer>;
+    /// Whether a path is a health probe, which every address may ask.
+    fn is_probe(&self, path: &str) -> bool;
     /// All paths, as an error message lists them.
     fn paths(&self) -> &'static str;
 }
@@ -47,15 +52,23 @@ impl Answer {
 }
 
 /// Serves requests until the future is dropped.
-pub async fn serve(listener: TcpListener, site: Arc<dyn Site>) {
-    http_server::serve(listener, OPTIONS, move |request, _| respond(request, Arc::clone(&site)))
-        .await
+pub async fn serve(listener: TcpListener, site: Arc<dyn Site>, networks: Arc<TrustedNetworks>) {
+    let is_trusted = |client| networks.trusts(client);
+    http_server::serve_with_strangers(listener, OPTIONS, is_trusted, |request, client| {
+        respond(request, client.address.ip(), Arc::clone(&site), &networks)
+    })
+    .await
 }
 
-async fn respond(request: Request, site: Arc<dyn Site>) -> io::Result<Response> {
+async fn respond(
+    request: Request,
+    client: IpAddr,
+    site: Arc<dyn Site>,
+    networks: &TrustedNetworks,
+) -> io::Result<Response> {
     let mut response = http::Response::builder();
     let Answer { status, content_type, body } = match *request.method() {
-        Method::GET | Method::HEAD => page(request.uri().path().to_owned(), site).await,
+        Method::GET | Method::HEAD => page_for(client, request.uri().path(), site, networks).await,
         _ => {
             response = response.header(header::ALLOW, "GET, HEAD");
             Answer::text(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered")
@@ -63,6 +76,27 @@ async fn respond(request: Request, site: Arc<dyn Site>) -> io::Result<Response> 
     };
     let response = response.status(status).header(header::CONTENT_TYPE, content_type);
     response.body(body.into()).map_err(io::Error::other)
+}
+
+async fn page_for(
+    client: IpAddr,
+    path: &str,
+    site: Arc<dyn Site>,
+    networks: &TrustedNetworks,
+) -> Answer {
+    if !site.is_probe(path)
+        && let Err(untrusted) = networks.check(client)
+    {
+        let line = format!(
+            "{untrusted}\nThis port has no sign-in, so it needs that line even with accounts."
+        );
+        return Answer::text(StatusCode::FORBIDDEN, line);
+    }
+    let answer = page(path.to_owned(), site).await;
+    match networks.trusts(client) {
+        true => answer,
+        false => Answer::text(answer.status, answer.status.as_str()),
+    }
 }
 
 async fn page(path: String, site: Arc<dyn Site>) -> Answer {
@@ -87,7 +121,14 @@ mod tests {
 
     impl Site for Here {
         fn get(&self, path: &str) -> Option<Answer> {
-            (path == "/here").then(|| Answer::text(StatusCode::OK, "yes"))
+            match path {
+                "/here" => Some(Answer::text(StatusCode::OK, "yes")),
+                "/ready" => Some(Answer::text(StatusCode::SERVICE_UNAVAILABLE, "no leader")),
+                _ => None,
+            }
+        }
+        fn is_probe(&self, path: &str) -> bool {
+            path == "/ready"
         }
         fn paths(&self) -> &'static str {
             "/here"
@@ -97,7 +138,7 @@ mod tests {
     async fn ask(request: &[u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let serving = tokio::spawn(serve(listener, Arc::new(Here)));
+        let serving = tokio::spawn(serve(listener, Arc::new(Here), Arc::default()));
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(request).await.unwrap();
         let mut answer = String::new();
@@ -129,6 +170,24 @@ mod tests {
             let answer = ask(request).await;
             assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{answer}");
             assert!(answer.contains(why), "{answer}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_untrusted_address_gets_only_the_status_of_health_probes() {
+        let networks = TrustedNetworks::new("203.0.113.1".parse().unwrap());
+        let get = async |last, path| {
+            let answer =
+                page_for([203, 0, 113, last].into(), path, Arc::new(Here), &networks).await;
+            (answer.status.as_u16(), answer.body)
+        };
+        assert_eq!(get(1, "/here").await, (200, "yes\n".into()));
+        assert_eq!(get(1, "/ready").await, (503, "no leader\n".into()));
+        assert_eq!(get(2, "/ready").await, (503, "503\n".into()));
+        assert!(networks.refused_lately().is_empty());
+        for path in ["/here", "/there"] {
+            let (status, body) = get(2, path).await;
+            assert!(status == 403 && body.contains("trustedNetworks=203.0.113.2"), "{body}");
         }
     }
 

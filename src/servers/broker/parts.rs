@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use raftmq_net::remoting::Admission;
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_state_machine::host::Host;
 
 use crate::access::AccessControl;
@@ -43,6 +44,7 @@ pub struct Parts {
     pub leadership: Arc<Leadership>,
     /// Counts the clients that were refused because of a limit on connections or open files.
     pub admission: Arc<Admission>,
+    pub trusted_networks: Arc<TrustedNetworks>,
 }
 
 /// The state that exists before the member does, because opening the store or the port needs it.
@@ -52,12 +54,14 @@ pub struct EarlyState {
     pub backends: Backends,
     pub agreement: Agreement,
     pub admission: Arc<Admission>,
+    pub trusted_networks: Arc<TrustedNetworks>,
 }
 
 impl Parts {
     /// Builds the parts from the lowest to the highest.
     pub fn new(host: &impl Host, member: Member, early: EarlyState) -> Parts {
-        let EarlyState { waiters, inboxes, backends, agreement, admission } = early;
+        let EarlyState { waiters, inboxes, backends, agreement, admission, trusted_networks } =
+            early;
         let member = Arc::new(member);
         let access = Arc::new(AccessControl::new(member.clone()));
         let policy = Arc::new(WritePolicy::new(member.clone()));
@@ -124,6 +128,7 @@ impl Parts {
             registration,
             leadership,
             admission,
+            trusted_networks,
         }
     }
 }

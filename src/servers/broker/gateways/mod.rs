@@ -9,6 +9,7 @@ mod host;
 mod link;
 mod operate;
 mod port;
+mod refusal;
 pub mod relay;
 // A simulated client speaks plain TCP.
 #[cfg(not(madsim))]

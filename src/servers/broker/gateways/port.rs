@@ -15,8 +15,10 @@ use bytes::Bytes;
 use raftmq_base::open_files::OpenFiles;
 use raftmq_config::BrokerConfig;
 use raftmq_gateway::Peer;
+use raftmq_net::refusals::Refusals;
 use raftmq_net::remoting::{AddressLimit, listen_if_free};
 use raftmq_net::tls::{Port, Stream, common_name};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_net::{keepalive, spare_port};
 use raftmq_protocol::gateway::Gateway;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
@@ -24,9 +26,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::Gateways;
 use super::link::{CHUNK_BYTES, Link};
 use super::relay::Relay;
+use super::{Gateways, refusal};
 use crate::error::BrokerError;
 
 /// Timeout from the start of a connection to its first bytes after the handshakes.
@@ -54,13 +56,37 @@ pub(super) fn number(config: &BrokerConfig, gateway: Gateway) -> u16 {
 }
 
 /// Ports that are bound, and not served yet.
-pub struct Ports(Vec<(Gateway, TcpListener)>, Option<Port>);
+pub struct Ports(Vec<(Entrance, TcpListener)>);
 
-/// Binds the configured ports.
+/// What the connections of one port share.
+struct Entrance {
+    gateway: Gateway,
+    tls: Option<Port>,
+    limit: Arc<AddressLimit>,
+    trusted_networks: Option<Arc<TrustedNetworks>>,
+    refusals: Refusals,
+}
+
+impl Entrance {
+    /// Returns the connection if its client may be served. Otherwise the client is told why not.
+    fn check(&self, stream: TcpStream, client: SocketAddr) -> Option<TcpStream> {
+        let checked = self.trusted_networks.as_ref().map(|it| it.check(client.ip()));
+        let Some(Err(untrusted)) = checked else { return Some(stream) };
+        let tls = self.tls.clone();
+        self.refusals.spawn(stream, |it| refusal::tell(it, tls, self.gateway, untrusted));
+        None
+    }
+}
+
+/// Binds the configured ports. With `trusted_networks`, they serve no other address.
 ///
 /// # Errors
 /// If a port cannot be bound.
-pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, BrokerError> {
+pub async fn listen(
+    config: &BrokerConfig,
+    tls: Option<Port>,
+    trusted_networks: Option<Arc<TrustedNetworks>>,
+) -> Result<Ports, BrokerError> {
     let mut listeners = Vec::new();
     for gateway in Gateway::ALL {
         let address = SocketAddr::new(config.bind_address, number(config, gateway));
@@ -68,34 +94,34 @@ pub async fn listen(config: &BrokerConfig, tls: Option<Port>) -> Result<Ports, B
             let listener = spare_port::listen(address.port(), || listen_if_free(address)).await;
             let action =
                 format!("listen on {address} ({}Port; is another broker running?)", gateway.name());
-            listeners.push((
+            let entrance = Entrance {
                 gateway,
+                tls: tls.clone(),
+                limit: AddressLimit::new(config.client_connections_max),
+                trusted_networks: trusted_networks.clone(),
+                refusals: Refusals::default(),
+            };
+            listeners.push((
+                entrance,
                 listener.map_err(|source| BrokerError::System { action, source })?,
             ));
         }
     }
-    Ok(Ports(listeners, tls))
+    Ok(Ports(listeners))
 }
 
 impl Ports {
     /// Spawns an accept loop for each port. The loops run until their tasks are aborted.
     pub fn serve(self, gateways: &Arc<Gateways>) -> Vec<JoinHandle<()>> {
-        let Ports(listeners, tls) = self;
-        let serve = |(gateway, listener)| {
-            tokio::spawn(accept(Arc::clone(gateways), gateway, listener, tls.clone()))
+        let serve = |(entrance, listener)| {
+            tokio::spawn(accept(Arc::clone(gateways), Arc::new(entrance), listener))
         };
-        listeners.into_iter().map(serve).collect()
+        self.0.into_iter().map(serve).collect()
     }
 }
 
-async fn accept(
-    gateways: Arc<Gateways>,
-    gateway: Gateway,
-    listener: TcpListener,
-    tls: Option<Port>,
-) {
-    let (limit, open) =
-        (AddressLimit::new(gateways.member.config.client_connections_max), Arc::new(()));
+async fn accept(gateways: Arc<Gateways>, entrance: Arc<Entrance>, listener: TcpListener) {
+    let (gateway, open) = (entrance.gateway, Arc::new(()));
     tracing::info!(
         gateway = gateway.name(),
         port = number(&gateways.member.config, gateway),
@@ -110,6 +136,10 @@ async fn accept(
                 continue;
             }
         };
+        // A refused client takes no slot. Behind a balancer, its address is known only after the PROXY header.
+        let is_balancer = gateways.member.config.proxy_protocol_addresses.contains(peer.ip());
+        let checked = if is_balancer { Some(stream) } else { entrance.check(stream, peer) };
+        let Some(stream) = checked else { continue };
         let admitted = gateways.admission.admit(
             OpenFiles::now().for_gateways(),
             stream,
@@ -117,10 +147,10 @@ async fn accept(
             gateways.member.config.server_connections_max,
         );
         let Some(stream) = admitted else { continue };
-        let limit = Arc::clone(&limit);
-        let (gateways, tls, counted) = (Arc::clone(&gateways), tls.clone(), Arc::clone(&open));
+        let (gateways, entrance, counted) =
+            (Arc::clone(&gateways), Arc::clone(&entrance), Arc::clone(&open));
         tokio::spawn(async move {
-            if let Err(error) = converse(&gateways, gateway, stream, &limit, tls).await {
+            if let Err(error) = converse(&gateways, &entrance, stream).await {
                 tracing::debug!(gateway = gateway.name(), %peer, %error, "a connection has ended");
             }
             drop(counted);
@@ -154,7 +184,7 @@ pub(super) trait Outlet: Send {
 }
 
 /// A half of a connection without WebSocket.
-struct Bare<T>(T);
+pub(super) struct Bare<T>(pub T);
 
 impl<T: AsyncRead + Unpin + Send> Inlet for Bare<T> {
     async fn next(&mut self) -> Option<Bytes> {
@@ -174,33 +204,41 @@ impl<T: AsyncWrite + Unpin + Send> Outlet for Bare<T> {
     }
 }
 
+/// Completes the TLS handshake if the client begins one, and returns the connection with its first bytes.
+pub(super) async fn open(stream: TcpStream, tls: Option<Port>) -> io::Result<(Stream, Bytes)> {
+    let mut stream = match tls {
+        Some(tls) => tls.open(stream).await?,
+        None => Stream::from(stream),
+    };
+    let first = read_some(&mut stream).await.ok_or(io::ErrorKind::UnexpectedEof)?;
+    Ok((stream, first))
+}
+
+#[cfg(not(madsim))]
+pub(super) fn is_web_socket(gateway: Gateway, first: &[u8]) -> bool {
+    gateway == Gateway::Mqtt && first.starts_with(b"G")
+}
+
 async fn converse(
     gateways: &Arc<Gateways>,
-    gateway: Gateway,
+    entrance: &Entrance,
     mut stream: TcpStream,
-    limit: &Arc<AddressLimit>,
-    tls: Option<Port>,
 ) -> io::Result<()> {
     let peer = gateways.member.config.proxy_protocol_addresses.client_of(&mut stream).await?;
-    let _place = limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
+    let gateway = entrance.gateway;
+    let stream = entrance.check(stream, peer).ok_or(io::ErrorKind::PermissionDenied)?;
+    let _place = entrance.limit.take(peer.ip()).ok_or(io::ErrorKind::QuotaExceeded)?;
     stream.set_nodelay(true)?;
     keepalive::limit_unsent(&stream, WRITE_BYTES);
     // Boxed, so that the handshake state does not enlarge the long-lived connection future.
-    let opening = Box::pin(timeout(HANDSHAKE_MAX, async {
-        let mut stream = match &tls {
-            Some(tls) => tls.open(stream).await?,
-            None => Stream::from(stream),
-        };
-        let first = read_some(&mut stream).await.ok_or(io::ErrorKind::UnexpectedEof)?;
-        Ok::<_, io::Error>((stream, first))
-    }));
+    let opening = Box::pin(timeout(HANDSHAKE_MAX, open(stream, entrance.tls.clone())));
     let (stream, first) = opening.await.map_err(|_| io::ErrorKind::TimedOut)??;
     let peer = Peer { address: peer, identity: common_name(&stream) };
     let way = Box::pin(GatewayTransport::open(gateways, gateway, peer))
         .await
         .map_err(io::Error::other)?;
     #[cfg(not(madsim))]
-    if gateway == Gateway::Mqtt && first.starts_with(b"G") {
+    if is_web_socket(gateway, &first) {
         let bytes_max = gateways.member.config.max_message_size;
         return Box::pin(async move {
             let accepted =

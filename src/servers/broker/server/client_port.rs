@@ -7,6 +7,7 @@ use raftmq_config::BrokerConfig;
 use raftmq_net::remoting::limits::{FRAME_BYTES_MAX, HEADER_ROOM_BYTES};
 use raftmq_net::remoting::{Connection, RemotingServer, Request, RequestHandler, ServerOptions};
 use raftmq_net::tls::Port;
+use raftmq_net::trusted_networks::TrustedNetworks;
 use tokio::time::Duration;
 
 use super::dispatch::Dispatcher;
@@ -25,9 +26,15 @@ pub(super) struct ClientPort {
 }
 
 impl ClientPort {
-    pub async fn open(config: &BrokerConfig, tls: Option<Port>) -> Result<ClientPort, BrokerError> {
+    /// With `trusted_networks`, the port serves no other address.
+    pub async fn open(
+        config: &BrokerConfig,
+        tls: Option<Port>,
+        trusted_networks: Option<Arc<TrustedNetworks>>,
+    ) -> Result<ClientPort, BrokerError> {
         let handler = Arc::new(LateHandler { dispatcher: OnceLock::new() });
-        let server = bind(config, tls, handler.clone()).await?;
+        let options = ServerOptions { tls, trusted_networks, ..limits(config) };
+        let server = bind(config, options, handler.clone()).await?;
         server.trust(config.proxy_protocol_addresses.clone());
         let address = resolved(config, server.local_addr().port()).await?;
         Ok(ClientPort {
@@ -73,11 +80,11 @@ impl RequestHandler for LateHandler {
 
 async fn bind(
     config: &BrokerConfig,
-    tls: Option<Port>,
+    options: ServerOptions,
     handler: Arc<LateHandler>,
 ) -> Result<RemotingServer, BrokerError> {
     let address = SocketAddr::new(config.bind_address, config.listen_port);
-    let bound = RemotingServer::bind(address, handler, server_options(config, tls)).await;
+    let bound = RemotingServer::bind(address, handler, options).await;
     bound.map_err(|source| BrokerError::System {
         action: format!("listen for clients on {address} (listenPort; is another broker running?)"),
         source,
@@ -89,14 +96,13 @@ pub fn frame_bytes_max(config: &BrokerConfig) -> usize {
     FRAME_BYTES_MAX.max(config.max_message_size + HEADER_ROOM_BYTES)
 }
 
-fn server_options(config: &BrokerConfig, tls: Option<Port>) -> ServerOptions {
+fn limits(config: &BrokerConfig) -> ServerOptions {
     ServerOptions {
         idle_close: Duration::from_secs(config.server_channel_max_idle_time_seconds),
         connections_max: config.server_connections_max,
         frame_bytes_max: frame_bytes_max(config),
         backlog_bytes_max: config.answers_bytes_max(),
         connections_per_address_max: config.client_connections_max,
-        tls,
         ..ServerOptions::default()
     }
 }

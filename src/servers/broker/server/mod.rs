@@ -8,6 +8,7 @@ mod failover;
 mod handlers;
 mod hosted_name_server;
 pub mod keep;
+mod member_addresses;
 mod open;
 mod periodic;
 mod role_change;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use raftmq_config::BrokerConfig;
 use raftmq_grpc::{FrontEnd, Server};
+use raftmq_net::trusted_networks::TrustedNetworks;
 
 use super::client_port::ClientPort;
 use super::grpc_port;
@@ -22,9 +23,12 @@ pub(super) struct SidePorts {
 }
 
 impl SidePorts {
-    pub async fn open(config: &BrokerConfig) -> Result<SidePorts, BrokerError> {
-        let exporter = Exporter::start(config).await?;
-        Ok(SidePorts { exporter, grpc: grpc_port::open(config, &Arc::default()).await? })
+    pub async fn open(
+        config: &BrokerConfig,
+        trusted_networks: &Arc<TrustedNetworks>,
+    ) -> Result<SidePorts, BrokerError> {
+        let exporter = Exporter::start(config, trusted_networks).await?;
+        Ok(SidePorts { exporter, grpc: grpc_port::open(config, trusted_networks).await? })
     }
 
     pub fn metrics_address(&self) -> Option<SocketAddr> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use raftmq_config::BrokerConfig;
 use raftmq_grpc::FrontEnd;
+use raftmq_net::trusted_networks::TrustedNetworks;
 
 use super::client_port::ClientPort;
 use crate::error::BrokerError;
@@ -13,7 +14,10 @@ use crate::parts::Parts;
 pub(super) struct SidePorts;
 
 impl SidePorts {
-    pub async fn open(_: &BrokerConfig) -> Result<SidePorts, BrokerError> {
+    pub async fn open(
+        _: &BrokerConfig,
+        _: &Arc<TrustedNetworks>,
+    ) -> Result<SidePorts, BrokerError> {
         Ok(SidePorts)
     }
 

@@ -12,6 +12,7 @@ use raftmq_config::BrokerConfig;
 use raftmq_config::group::BrokerGroupSettings;
 use raftmq_maintenance::MemberOptions as _;
 use raftmq_net::remoting::{ClientOptions, RemotingClient, Security};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_replication::history::Bootstrap;
 use raftmq_replication::{Listen, Replica, ReplicaOptions};
 use raftmq_state_machine::Group;
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 
 use super::client_port::{ClientPort, frame_bytes_max};
 use super::effects::Effects;
+use super::member_addresses::MemberAddresses;
 use super::open::{self, Store};
 use super::secured::Secured;
 use super::side_ports::SidePorts;
@@ -67,25 +69,33 @@ pub async fn start<H: Host>(
         return Err(BrokerError::System { action, source: io::Error::other(problem.clone()) });
     }
     let members_on_disk = disk_reserve::members_on_disk(host, in_process, &config);
-    let side_ports = SidePorts::open(&config).await?;
+    let trusted_networks = TrustedNetworks::new(config.trusted_networks.clone());
+    let member_addresses = MemberAddresses::of_file(&config, &trusted_networks);
+    // With accounts, a client's signature or password decides, wherever it connects from.
+    let only_trusted = (!config.authentication_enabled).then(|| Arc::clone(&trusted_networks));
+    let side_ports = SidePorts::open(&config, &trusted_networks).await?;
     open::check_root(host, &config)?;
     let secured = Secured::as_configured(&config)?;
     let mut options = replica_options(host, &config, listen, &secured);
+    options.trusted_networks.clone_from(&only_trusted);
     let effects = Effects::new(&config);
     let mut store = open::open(host, &config, &effects, &mut options, distrust).await?;
     let floating_ip = match store.log.history_file().load() {
         Ok(Some(record)) if record.history.is_rehearsal() => None,
         _ => hold::prepare(&config)?,
     };
-    let gateway_ports = gateways::listen(&config, secured.clients.clone()).await?;
+    let gateway_ports =
+        gateways::listen(&config, secured.clients.clone(), only_trusted.clone()).await?;
     let disk_bytes = store.reserve_space(host, &config, members_on_disk)?;
     let Store { log, group: Group { sequencer, machine, view }, backends, key_file } = store;
     let (reader, snapshots) = (log.reader(), log.snapshots());
-    let port = ClientPort::open(&config, secured.clients).await?;
+    let port = ClientPort::open(&config, secured.clients, only_trusted).await?;
     side_ports.connect_grpc(&port);
 
     options.client_addr.clone_from(&port.advertised_address);
     let replica = Replica::start(Bootstrap::Waits, options, log, sequencer, machine).await?;
+    let following =
+        tokio::spawn(member_addresses.follow(replica.group_members(), replica.status()));
     let agreement = Agreement::new(replica.status().into(), distrust.is_some());
     let credentials =
         config.inner_client_authentication_credentials.clone().map(|it| Arc::new(it.signing));
@@ -113,12 +123,20 @@ pub async fn start<H: Host>(
         registrar,
     };
     let admission = port.server.admission();
-    let early = EarlyState { waiters, inboxes, backends, agreement, admission };
+    let early = EarlyState {
+        waiters,
+        inboxes,
+        backends,
+        agreement,
+        admission,
+        trusted_networks: Arc::clone(&trusted_networks),
+    };
     let parts = Arc::new(Parts::new(host, member, early));
     let name_server =
-        match hosted_name_server::start(host.disk(), &parts.member, &Arc::default()).await {
+        match hosted_name_server::start(host.disk(), &parts.member, &trusted_networks).await {
             Ok(task) => task,
             Err(error) => {
+                following.abort();
                 parts.member.replica.shutdown().await;
                 return Err(error);
             }
@@ -132,6 +150,7 @@ pub async fn start<H: Host>(
     let retaining =
         retention::run(parts.retention.clone(), reader.clone(), gauge, disk_bytes, hour);
     tasks.push(tokio::spawn(retaining));
+    tasks.push(following);
     tasks.extend(name_server);
     tasks.extend(tasks::for_failover(&parts, side_ports.front_end()));
     tasks.extend(storage::start(&parts.storage, (reader, snapshots), key_file));

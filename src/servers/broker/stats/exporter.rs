@@ -15,6 +15,7 @@ use raftmq_base::metrics::series_limit::SeriesLimit;
 use raftmq_base::metrics::text;
 use raftmq_config::{BrokerConfig, MetricsExporterType};
 use raftmq_net::spare_port;
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_replication::{ReplicaStatus, Role};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -43,7 +44,10 @@ struct Pages {
 
 impl Exporter {
     /// Opens the port, if metrics are to be exported.
-    pub async fn start(config: &BrokerConfig) -> Result<Option<Exporter>, BrokerError> {
+    pub async fn start(
+        config: &BrokerConfig,
+        trusted_networks: &Arc<TrustedNetworks>,
+    ) -> Result<Option<Exporter>, BrokerError> {
         if config.metrics_exporter_type != MetricsExporterType::Prom {
             return Ok(None);
         }
@@ -66,7 +70,8 @@ impl Exporter {
         let series_max = Some(config.metrics_series_max).filter(|max| *max > 0);
         let series_limit = series_max.map(|max| Arc::new(SeriesLimit::new(max)));
         let pages = Arc::new(Pages { parts: OnceLock::new(), series_limit });
-        let serving = tokio::spawn(monitoring::serve(listener, pages.clone()));
+        let serving =
+            tokio::spawn(monitoring::serve(listener, pages.clone(), Arc::clone(trusted_networks)));
         Ok(Some(Exporter { address, pages, serving }))
     }
 
@@ -115,6 +120,10 @@ impl Site for Pages {
             }),
             _ => None,
         }
+    }
+
+    fn is_probe(&self, path: &str) -> bool {
+        matches!(path, "/live" | "/ready" | "/leader")
     }
 
     fn paths(&self) -> &'static str {

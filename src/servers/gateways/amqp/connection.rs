@@ -21,7 +21,8 @@ use crate::error::{
 use crate::frames::{self, FRAME_BYTES_MAX, FRAME_BYTES_MIN, Frame, HEARTBEAT, short};
 use crate::{Amqp, ChannelId, arguments};
 
-const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\x00\x00\x09\x01";
+/// The first bytes that a client sends.
+pub const PROTOCOL_HEADER: &[u8; 8] = b"AMQP\x00\x00\x09\x01";
 const CHANNELS_MAX: u16 = 2_047;
 /// The heartbeat interval proposed to clients.
 const HEARTBEAT_S: u16 = 60;
@@ -196,6 +197,12 @@ fn close(error: &Error, (class_id, method_id): (u16, u16)) -> Method {
         class_id,
         method_id,
     })
+}
+
+/// Returns the answers with which a client is refused: the one to its protocol header, and the one to its sign-in.
+pub fn access_refused(reason: &str) -> [Bytes; 2] {
+    [start(false), close(&ACCESS_REFUSED.because(reason), (0, 0))]
+        .map(|method| frames::encode(0, AMQPClass::Connection(method)).into())
 }
 
 fn start(has_identity: bool) -> Method {

@@ -57,6 +57,7 @@ use self::queue::Queue;
 use self::rows::BindingRow;
 use self::topology::VirtualHost;
 
+pub use self::connection::{PROTOCOL_HEADER, access_refused};
 pub use self::load::load;
 
 /// Interval between checks of connections for heartbeats and timeouts.

@@ -3,7 +3,7 @@
 //! Invariant: a packet's length is validated before its body is buffered, and the codec library sees only complete
 //! packets.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use raftmq_base::contained::contained;
 use rmqtt_codec::error::DecodeError;
 use rmqtt_codec::v3;
@@ -15,6 +15,8 @@ use crate::subscribe::SHARED_PREFIX;
 
 /// Maximum size of a packet, not counting the payload of a PUBLISH.
 pub const CONTROL_BYTES_MAX: usize = 128 << 10;
+/// So many bytes of a CONNECT show whether it is of version 5. No CONNECT is shorter.
+pub const VERSION_BYTES: usize = 12;
 pub const CONNECT: u8 = 0x10;
 pub const PUBLISH: u8 = 0x30;
 /// The protocol level bit with which a mosquitto bridge requests No Local and Retain As Published.
@@ -81,13 +83,7 @@ pub fn decode(
         return Ok(None);
     }
     let mut packet = input.split_to(bytes);
-    let version = *version.get_or_insert_with(|| match packet[header_bytes..] {
-        [0, 4, b'M', b'Q', b'T', b'T', 5, ..] => Version::Five,
-        [0, length, ref rest @ ..] => {
-            Version::Three(rest.get(usize::from(length)).copied().unwrap_or(0))
-        }
-        _ => Version::Three(0),
-    });
+    let version = *version.get_or_insert_with(|| version_of(&packet[header_bytes..]));
     normalize(&mut packet, header_bytes, version);
     let has_surplus =
         first == CONNECT && surplus_bytes(&mut packet[header_bytes..], version) > Some(0);
@@ -111,6 +107,33 @@ pub fn decode(
         _ => (version == Version::Five).then_some(v5::ConnectAckReason::MalformedPacket),
     };
     Err(ConnectionError { reason: Reason::MalformedPacket, text: error.to_string(), refusal })
+}
+
+/// Reads the version from the bytes of a CONNECT that follow its fixed header.
+fn version_of(connect: &[u8]) -> Version {
+    match connect {
+        [0, 4, b'M', b'Q', b'T', b'T', 5, ..] => Version::Five,
+        [0, length, rest @ ..] => {
+            Version::Three(rest.get(usize::from(*length)).copied().unwrap_or(0))
+        }
+        _ => Version::Three(0),
+    }
+}
+
+/// Returns the CONNACK that refuses a client, of whose CONNECT only the first [`VERSION_BYTES`] are needed. It is empty
+/// if the input begins with something else.
+pub fn not_authorized(input: &[u8], reason: &str) -> Bytes {
+    let mut output = BytesMut::new();
+    if let ([CONNECT, ..], Ok(Some((_, header_bytes)))) = (input, lengths(input)) {
+        let ack = v5::ConnectAck {
+            reason_code: v5::ConnectAckReason::NotAuthorized,
+            reason_string: Some(reason.into()),
+            ..v5::ConnectAck::default()
+        };
+        let version = version_of(&input[header_bytes..]);
+        encode(Packet::ConnectAck(Box::new(ack)), version, usize::MAX, &mut output);
+    }
+    output.freeze()
 }
 
 /// Whether a name contains U+0000, which the standard forbids. C programs would truncate the name there.
