@@ -10,7 +10,8 @@
 //! | [`queries`], [`messages`] | read what no command prints in a form that a page can use |
 //!
 //! Invariant: the console has no permissions of its own. It calls brokers as the signed-in user, and connects only to
-//! its name servers and to addresses that the cluster reports.
+//! its name servers and to addresses that the cluster reports. The brokers see only the console's address, so it checks
+//! the browser's itself.
 
 mod api_error;
 mod commands;
@@ -26,14 +27,17 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use clap::Args;
 use raftmq_base::output;
 use raftmq_client::ClientError;
 use raftmq_config::{CertificateFiles, TlsMode, TlsRules, TlsSettings};
 use raftmq_daemon::stop::{OWNED_FLAG, StopRequest};
+use raftmq_net::networks::Networks;
 use raftmq_net::spare_port;
 use raftmq_net::tls::{Port, TlsError};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_protocol::credentials::Secret;
 use tokio::net::TcpListener;
 use tokio::task::LocalSet;
@@ -56,6 +60,9 @@ pub struct ConsoleArgs {
     /// Host names that browsers may use. IP addresses and localhost are always allowed.
     #[arg(long = "hostName", value_name = "NAME,NAME", value_delimiter = ',')]
     host_names: Vec<String>,
+    /// IP addresses and networks whose browsers need no account if the cluster has none. This machine's never do.
+    #[arg(long = "trustedNetworks", env = "RAFTMQ_TRUSTED_NETWORKS", value_name = "NET,NET")]
+    trusted_networks: Option<Networks>,
     /// Reject all changes, regardless of permissions.
     #[arg(long = "readOnly")]
     is_read_only: bool,
@@ -127,11 +134,12 @@ impl Console {
         if !address.ip().is_loopback() && tls.is_none() {
             tracing::warn!(%address, "passwords and messages cross the network in plain text: give the console a certificate");
         }
-        let ConsoleArgs { host_names, is_read_only, .. } = arguments;
+        let ConsoleArgs { host_names, is_read_only, trusted_networks, .. } = arguments;
+        let trusted_networks = TrustedNetworks::new(trusted_networks.unwrap_or_default());
         Ok(Console {
             listener,
             address,
-            site: ConsoleState { sessions, tls, host_names, is_read_only },
+            site: ConsoleState { sessions, tls, host_names, is_read_only, trusted_networks },
         })
     }
 
@@ -142,8 +150,13 @@ impl Console {
             Err(_) => listen((Ipv4Addr::LOCALHOST, 0).into()).await?,
         };
         let sessions = Sessions::new(name_servers).await?;
-        let site =
-            ConsoleState { sessions, tls: None, host_names: Vec::new(), is_read_only: false };
+        let site = ConsoleState {
+            sessions,
+            tls: None,
+            host_names: Vec::new(),
+            is_read_only: false,
+            trusted_networks: Arc::default(),
+        };
         Ok(Console { listener, address, site })
     }
 

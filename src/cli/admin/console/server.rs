@@ -4,6 +4,7 @@
 
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use http::{HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use raftmq_net::http_server::{self, Client, Options, Request, Response};
 use raftmq_net::tls::Port;
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_protocol::credentials::Credentials;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -45,6 +47,7 @@ pub struct ConsoleState {
     pub tls: Option<Port>,
     pub host_names: Vec<String>,
     pub is_read_only: bool,
+    pub trusted_networks: Arc<TrustedNetworks>,
 }
 
 /// One request. It holds its connection's slot until it completes.
@@ -64,7 +67,8 @@ pub async fn accept(listener: TcpListener, site: Rc<ConsoleState>) -> ! {
         tls: site.tls.clone(),
     };
     spawn_local(expire_sessions(Rc::clone(&site)));
-    http_server::serve(listener, options, |request, client| {
+    let is_trusted = |client| site.trusted_networks.trusts(client);
+    http_server::serve_with_strangers(listener, options, is_trusted, |request, client| {
         // Spawn a task, so that a change completes even if the browser disconnects.
         let exchange = Exchange { site: Rc::clone(&site), client };
         spawn_local(exchange.answer(request)).map_err(io::Error::other)
@@ -142,7 +146,8 @@ impl Exchange {
 
     async fn sign_in(&self, credentials: Option<Credentials>) -> Result<Value, ApiError> {
         let user = credentials.as_ref().map(|given| format!("{:.64}", given.access_key));
-        let opened = self.site.sessions.open(credentials).await;
+        let (browser, networks) = (self.client.address.ip(), &self.site.trusted_networks);
+        let opened = self.site.sessions.open(credentials, browser, networks).await;
         if user.is_some() {
             tracing::info!(user, from = %self.client.address, succeeded = opened.is_ok(), "sign-in at the console");
         }

@@ -1,10 +1,12 @@
 //! Console sessions. Each has a cluster client that signs requests with its user's credentials.
 //!
 //! Invariant: brokers decide who may sign in. Anonymous sessions exist only if brokers require no authentication.
-//! Passwords stay in memory and are dropped with their session.
+//! A session that no account has authenticated is opened only for a trusted address. Passwords stay in memory and are
+//! dropped with their session.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -12,6 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::future::join_all;
 use http::StatusCode;
 use raftmq_client::{Admin, Client, ClientError, ClientOptions, ClientSecurity};
+use raftmq_net::trusted_networks::TrustedNetworks;
 use raftmq_protocol::code::response;
 use raftmq_protocol::credentials::Credentials;
 use tokio::sync::Mutex;
@@ -62,7 +65,12 @@ impl Sessions {
     }
 
     /// Opens a session if the brokers let its user in, and returns its token.
-    pub async fn open(&self, credentials: Option<Credentials>) -> Result<String, ApiError> {
+    pub async fn open(
+        &self,
+        credentials: Option<Credentials>,
+        browser: IpAddr,
+        networks: &TrustedNetworks,
+    ) -> Result<String, ApiError> {
         let user = credentials.as_ref().map(|credentials| credentials.access_key.clone());
         let client = match credentials {
             None => self.unsigned.clone(),
@@ -73,7 +81,21 @@ impl Sessions {
             }
         };
         let session = Session { user, client, opened_at: Instant::now(), used_at: Instant::now() };
-        match verify_user(&session.admin()).await {
+        let admin = session.admin();
+        let mut verified = verify_user(&admin).await;
+        if verified.is_ok() && !networks.trusts(browser) {
+            // A broker without accounts takes any name and password.
+            match all_have_accounts(&admin).await {
+                Ok(true) if session.user.is_some() => {}
+                Ok(_) => networks.check(browser).map_err(|untrusted| {
+                    ApiError::forbidden(format!(
+                        "{untrusted} (raftmq console takes it as --trustedNetworks)"
+                    ))
+                })?,
+                Err(error) => verified = Err(error),
+            }
+        }
+        match verified {
             Ok(()) => self.keep(session),
             // Hide the broker's error text, which would reveal which users exist.
             Err(refusal) if refusal.status == StatusCode::FORBIDDEN => Err(ApiError::new(
@@ -143,6 +165,25 @@ async fn verify_user(admin: &Admin) -> Result<(), ApiError> {
     let none = || ApiError::new(StatusCode::BAD_GATEWAY, "no broker is registered: start one");
     answers.into_iter().max_by_key(weight).ok_or_else(none)??;
     Ok(())
+}
+
+/// Returns whether every broker that answers has accounts. Fails if none answers, or if one refuses the user.
+async fn all_have_accounts(admin: &Admin) -> Result<bool, ApiError> {
+    let brokers = admin.brokers(None).await?;
+    let mut all = None;
+    for answer in join_all(brokers.iter().map(|broker| admin.broker_config(&broker.address))).await
+    {
+        match answer {
+            Ok(config) => {
+                let has_accounts =
+                    config.get("authenticationEnabled").is_some_and(|it| it == "true");
+                *all.get_or_insert(true) &= has_accounts;
+            }
+            Err(error) if error.code() == Some(response::NO_PERMISSION) => return Err(error.into()),
+            Err(_) => {}
+        }
+    }
+    all.ok_or_else(|| ApiError::new(StatusCode::BAD_GATEWAY, "no broker answers: try again"))
 }
 
 #[cfg(test)]

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use raftmq_config::BrokerConfig;
 use raftmq_daemon::stop::OWNED_FLAG;
+use raftmq_net::networks::Networks;
+use raftmq_net::tls_settings::ClientAuth;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -42,11 +44,21 @@ async fn run(config: &BrokerConfig) -> io::Result<ExitStatus> {
     let address = SocketAddr::new(config.console_bind_address, config.console_port);
     command.args(["--listen", &address.to_string()]);
     command.args(["--hostName", &config.broker_ip1]);
+    command.arg(format!("--trustedNetworks={}", trusted_networks(config)));
     pass_tls(config, &mut command);
     let mut child = command.stdin(Stdio::piped()).kill_on_drop(true).spawn()?;
     // `wait` would close stdin, which the child takes to mean that its parent has exited.
     let _tie = child.stdin.take();
     child.wait().await
+}
+
+/// Returns the networks whose browsers need no account: those from which the broker asks for nothing else. The console
+/// has a certificate for the broker, and asks browsers for none.
+fn trusted_networks(config: &BrokerConfig) -> Networks {
+    match config.authentication_enabled || config.tls().client_auth == ClientAuth::Require {
+        true => Networks::default(),
+        false => config.trusted_networks.clone(),
+    }
 }
 
 /// Passwords go through the environment, because every user of the machine can read a command line.
@@ -69,5 +81,24 @@ fn pass_tls(config: &BrokerConfig, command: &mut Command) {
         };
         command.arg("--tlsCertPath").arg(files.certificate).arg("--tlsKeyPath").arg(files.key);
         command.env("TLS_KEY_PASSWORD", password.expose());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raftmq_config::Configuration as _;
+
+    use super::*;
+
+    #[test]
+    fn the_console_trusts_no_network_of_a_broker_that_wants_accounts_or_certificates() {
+        let open = BrokerConfig::from_text("trustedNetworks=10.0.0.0/8").unwrap();
+        assert_eq!(trusted_networks(&open).to_string(), "10.0.0.0/8");
+        let (mut accounts, mut certificates) = (open.clone(), open);
+        accounts.authentication_enabled = true;
+        certificates.tls_server_need_client_auth = ClientAuth::Require;
+        assert!(
+            trusted_networks(&accounts).is_empty() && trusted_networks(&certificates).is_empty()
+        );
     }
 }
