@@ -30,12 +30,13 @@ const LINK_DOWN_AFTER_S: u64 = 3;
 const STALLED_AFTER_S: u64 = 3;
 
 /// The keys in which a standby's site differs from that of the voters.
-const OF_ONE_SITE: [&str; 5] = [
+const OF_ONE_SITE: [&str; 6] = [
     "groupAddress",
     "groupAddressHeldByLeader",
     "heldGroupAddress",
     "groupAddressOnly",
     "proxyProtocolAddresses",
+    "trustedNetworks",
 ];
 
 /// Returns the findings for a cluster, most severe first.
@@ -44,6 +45,7 @@ pub(super) fn examine(facts: &ClusterState) -> Vec<Finding> {
     findings.extend(silence::vanished_groups(facts));
     findings.extend(super::absent::examine(facts));
     findings.extend(super::memory::examine(facts));
+    findings.extend(super::access::name_servers(facts));
     let groups = groups(facts);
     if groups.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error) {
         findings.push(error("cluster", what::no_brokers(), advice::start_brokers()));
@@ -341,6 +343,10 @@ impl Group<'_> {
             .filter(|(_, (_, said))| said.status.known_feature_level < newest)
             .map(|(member, _)| MemberName(*member).to_string())
             .collect();
+        // The level then waits for a proof, and `access` says whose.
+        if earlier.is_empty() && !self.unproved().is_empty() {
+            return;
+        }
         findings.push(match earlier.is_empty() {
             true => information(
                 self.name,

@@ -32,6 +32,8 @@ pub(super) struct ClusterState {
     pub ended: Vec<EndedBroker>,
     /// The groups whose address was dialed, each with what was wrong there.
     pub dialed: BTreeMap<String, Option<Text>>,
+    /// The client addresses that each name server has refused lately, separated by commas.
+    pub refused_by_name_servers: BTreeMap<String, String>,
 }
 
 /// A broker, possibly known only through its peers.

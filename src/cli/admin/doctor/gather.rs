@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use raftmq_base::clock;
-use raftmq_client::{Admin, BrokerAddress};
-use raftmq_protocol::code::response;
-use tokio::time::Instant;
+use raftmq_client::{Admin, Ask, BrokerAddress};
+use raftmq_protocol::code::{request, response};
+use tokio::time::{Duration, Instant};
 
+use super::access::REFUSED_ADDRESSES;
 use super::facts::{Broker, BrokerReport, ClusterState};
 use super::{address, gateways, messages};
 use crate::catalog::Catalog;
+
+/// How long a name server that has just answered may take for one more request.
+const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Queries all name servers and brokers, including brokers known only to their peers.
 pub(super) async fn gather(admin: &Admin) -> ClusterState {
@@ -70,6 +74,7 @@ pub(super) async fn gather(admin: &Admin) -> ClusterState {
 /// Adds the checks that scan every topic, which are too expensive for `status`.
 pub(super) async fn run_deep_checks(admin: &Admin, mut facts: ClusterState) -> ClusterState {
     facts.dialed = address::dial(admin, &facts).await;
+    facts.refused_by_name_servers = refused_by_name_servers(admin, &facts).await;
     let groups: BTreeSet<_> = facts.brokers.values().map(|broker| &broker.group).collect();
     let has_several = groups.len() > 1;
     let answered = facts
@@ -94,6 +99,16 @@ pub(super) async fn run_deep_checks(admin: &Admin, mut facts: ClusterState) -> C
     });
     join_all(asked).await;
     facts
+}
+
+async fn refused_by_name_servers(admin: &Admin, facts: &ClusterState) -> BTreeMap<String, String> {
+    let ask = Ask::new(request::GET_NAMESRV_CONFIG);
+    let refused = async |(address, _): &(String, _)| {
+        let answer = admin.ask_within(address, &ask, NAME_SERVER_TIMEOUT).await.ok()?;
+        Some((address.clone(), answer.text(REFUSED_ADDRESSES)?.to_owned()))
+    };
+    let answering = facts.name_servers.iter().filter(|(_, problem)| problem.is_none());
+    join_all(answering.map(refused)).await.into_iter().flatten().collect()
 }
 
 async fn ask(admin: &Admin, address: &str) -> Result<BrokerReport, String> {

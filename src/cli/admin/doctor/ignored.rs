@@ -11,7 +11,7 @@ impl Group<'_> {
             if let Some(keys) = listed(said, "misreadSwitches") {
                 let what = what::misread_switches(keys);
                 let advice = advice::write_true();
-                // Without accounts, everybody has full access.
+                // Only a member of release 0.1.2 starts with such an access switch, and it then serves everybody.
                 let finding =
                     if keys.split(',').any(|key| key.starts_with("auth") || key.starts_with("acl"))
                     {

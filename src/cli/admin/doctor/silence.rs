@@ -19,6 +19,7 @@ enum Cause {
     NoAnswerInTime,
     SendsAway,
     Tls,
+    RefusesAddress,
     RefusesUser,
     HasNoJudge,
 }
@@ -29,6 +30,7 @@ impl Cause {
         let reset = std::io::Error::from(Errno::CONNRESET).to_string();
         match why {
             _ if why.ends_with(NO_AUTHORIZING_BROKER) => Cause::HasNoJudge,
+            _ if why.contains("trustedNetworks=") => Cause::RefusesAddress,
             _ if why.contains(&format!("answered code {}:", response::NO_PERMISSION)) => {
                 Cause::RefusesUser
             }
@@ -49,6 +51,7 @@ impl Cause {
             Cause::NotRunning | Cause::NoAnswerInTime => return None,
             Cause::SendsAway => (what::closes_connections(), advice::add_tls_or_room()),
             Cause::Tls => (what::tls_fails(why), advice::check_trust()),
+            Cause::RefusesAddress => (what::refuses_address(why), advice::run_from_trusted()),
             Cause::RefusesUser => (what::refuses_user(why), advice::sign()),
             Cause::HasNoJudge => (what::cannot_check_signatures(), advice::start_brokers_or_sign()),
         })

@@ -384,6 +384,8 @@ fn traffic_stats(parts: &Parts, put: Put<'_>) {
     put("clientsRefusedTotal", admission.refused().to_string());
     let ago = admission.last_refused().map_or_else(String::new, |ago| ago.as_secs().to_string());
     put("clientsRefusedSecondsAgo", ago);
+    let refused = parts.trusted_networks.refused_lately();
+    put("refusedAddresses", Vec::from_iter(refused.iter().map(ToString::to_string)).join(","));
     put("openFilesLimit", files.limit().to_string());
     put("groupsThatDisagree", parts.clients.manager.groups_that_disagree().join(","));
     put("forwardedTotal", stats.forwarded.totals().messages.to_string());

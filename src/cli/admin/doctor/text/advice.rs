@@ -17,6 +17,10 @@ texts! {
     sign():
         "set RAFTMQ_ACCESS_KEY and RAFTMQ_SECRET_KEY to a user with the right Get on the cluster",
         "请将 RAFTMQ_ACCESS_KEY 和 RAFTMQ_SECRET_KEY 设为拥有集群 Get 权限的用户";
+    run_from_trusted():
+        "run this on the server's machine, sign as a user if the site has accounts, or add this machine to \
+         trustedNetworks in the server's file and restart it",
+        "请在服务器所在的机器上运行；若已启用账号，请以用户身份签名；或将本机加入该服务器配置文件的 trustedNetworks 并重启";
     check_trust():
         "see that --tls and --tlsTrustCertPath fit its keys tls.server.*, and that its certificate is valid",
         "请确认 --tls 和 --tlsTrustCertPath 与其 tls.server.* 配置相符，且证书有效";
@@ -50,8 +54,10 @@ texts! {
         "if this lasts, look at its disk and at raftmq_log_sync_seconds",
         "若持续如此，请检查其磁盘和 raftmq_log_sync_seconds";
     check_peer_network():
-        "check the network between their ports in dLegerPeers, and their keys tls.peer.*; their logs say what fails",
-        "请检查 dLegerPeers 中各端口之间的网络以及 tls.peer.* 配置；日志记录了失败的原因";
+        "check the network between their ports in dLegerPeers, and their keys tls.peer.*, trustedNetworks and \
+         innerClientAuthenticationCredentials; their logs say what fails",
+        "请检查 dLegerPeers 中各端口之间的网络，以及 tls.peer.*、trustedNetworks 和 innerClientAuthenticationCredentials \
+         配置；日志记录了失败的原因";
     wait_for_election():
         "an election takes about a second; if there is still no leader, run raftStatus and check that the members \
          reach each other on the ports in dLegerPeers",
@@ -125,9 +131,20 @@ texts! {
         "upgrade the other members too: features of the newer version wait for them",
         "请同时升级其他成员：新版本的特性要等它们升级后才可用";
     restrict_access():
-        "keep the ports in a network that you trust, or set bindAddress or authenticationEnabled \
-         (docs/deploy/security.md)",
-        "请将端口置于可信的网络中，或设置 bindAddress 或 authenticationEnabled（docs/deploy/security.md）";
+        "list only networks that you trust in trustedNetworks, or switch accounts on with authenticationEnabled and \
+         authorizationEnabled (docs/deploy/security.md)",
+        "请在 trustedNetworks 中只列出可信的网络，或通过 authenticationEnabled 和 authorizationEnabled \
+         启用账号（docs/deploy/security.md）";
+    trust_or_use_accounts():
+        "if they are yours, add their networks to trustedNetworks and restart the servers, or give them accounts; \
+         /metrics always needs trustedNetworks (docs/deploy/security.md)",
+        "若这些客户端是你的，请将其网络加入 trustedNetworks 并重启服务器，或为其分配账号；/metrics 始终需要 \
+         trustedNetworks（docs/deploy/security.md）";
+    align_secrets():
+        "give all members the same innerClientAuthenticationCredentials, and restart those that differ; without that \
+         key, the secret is the password in initAuthenticationUser",
+        "请为所有成员配置相同的 innerClientAuthenticationCredentials，并重启配置不同的成员；未设置该项时，密钥为 \
+         initAuthenticationUser 中的密码";
     renew_certificate():
         "write a new certificate over the old file: the member uses it within a second, without a restart",
         "请用新证书覆盖旧文件：成员会在一秒内启用，无需重启";
@@ -175,8 +192,8 @@ texts! {
          see raftmq inspect",
         "该成员正在向其他成员请求完好的副本：请再次运行。若问题仍在，请启动其他成员，或参阅 raftmq inspect";
     grant_list():
-        "that takes the right List on all topics and groups",
-        "这需要所有主题和消费组的 List 权限";
+        "that takes the right List on the cluster, and on all topics and groups",
+        "这需要集群以及所有主题和消费组的 List 权限";
     copy_catalog(group, other):
         "raftmq admin addBrokerGroup -g {group} --from {other} copies what it lacks",
         "raftmq admin addBrokerGroup -g {group} --from {other} 可复制缺少的内容";

@@ -7,6 +7,9 @@ texts! {
     tls_fails(why):
         "runs, but TLS fails: {why}",
         "正在运行，但 TLS 失败：{why}";
+    refuses_address(why):
+        "runs, but refuses this machine: {why}",
+        "正在运行，但拒绝本机：{why}";
     refuses_user(why):
         "runs, but refuses this user: {why}",
         "正在运行，但拒绝此用户：{why}";
@@ -115,7 +118,17 @@ texts! {
     earlier_version(members):
         "an earlier version runs on {members}",
         "{members} 上运行的是较早的版本";
-    no_accounts():
+    addresses_refused(addresses):
+        "it has refused clients from outside trustedNetworks within the last hour: {addresses}",
+        "最近一小时内拒绝过 trustedNetworks 之外的客户端：{addresses}";
+    secret_unproved(leader):
+        "has not proved the servers' secret to {leader}: the feature level cannot rise, and until it does, the ports \
+         in dLegerPeers ask for no secret",
+        "未向 {leader} 证明持有服务器密钥：特性级别无法提升，在此之前 dLegerPeers 中的端口不要求密钥";
+    no_accounts(networks):
+        "clients need no account: whoever connects from {networks} may read and change everything",
+        "客户端无需账号：任何来自 {networks} 的连接都可以读取和修改一切";
+    no_accounts_anywhere():
         "clients need no account: whoever reaches the ports may read and change everything",
         "客户端无需账号：任何能访问端口的人都可以读取和修改一切";
     certificate_ended(key):
