@@ -13,6 +13,7 @@ mod bad_start;
 mod balanced;
 mod bench;
 mod chaos;
+mod closed;
 mod closed_output;
 mod console;
 mod damage;
