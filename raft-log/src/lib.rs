@@ -41,7 +41,7 @@ mod write;
 pub use directories::{Directories, DiskGauge, SpreadDisk};
 pub use disk::{
     Disk, DiskFile, DiskMap, Lane, PAGE_BYTES, RealDisk, RealFile, SpareRoom, bytes_being_freed,
-    fault, start_thread, touch_what_the_kernel_could_not_read,
+    create_private_dir, fault, start_thread, touch_what_the_kernel_could_not_read,
 };
 pub use entry::{ENTRY_HEADER_BYTES, EntryKind, StoredEntry};
 pub use error::LogError;

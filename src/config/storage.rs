@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_log::Directories;
+use raft_log::{Directories, Disk};
 use raftmq_archive::{Archive, Bucket, Location};
 use raftmq_encryption::Cipher;
 
-use super::broker_rules::given;
+use super::broker_rules::{LOG_DIRECTORY_PREFIX, given};
 use super::{BrokerConfig, Problem, Properties, Setting, Warning};
 
 const DLEDGER_PATHS: &str = "storePathDLedgerCommitLog";
@@ -161,12 +161,77 @@ impl BrokerConfig {
     pub fn archive_at(&self, location: &Location) -> Archive {
         Archive::new(location.store(), &self.broker_cluster_name, &self.dleger_group)
     }
+
+    /// Keeps other users of the machine out of what earlier releases have stored in the root, or set aside. A log does
+    /// the same for its directories when it is opened.
+    pub fn make_store_private(&self, disk: &impl Disk) {
+        const NAMES: [&str; 5] = [
+            "checkpoint",
+            "extents",
+            "namesrv-groups.json",
+            "unfinished-import",
+            "unfinished-restore",
+        ];
+        const STARTS_AND_ENDS: [(&str, &str); 3] =
+            [(LOG_DIRECTORY_PREFIX, ""), ("before-2", "Z"), ("port-", "-is-anothers")];
+        let is_stored = |name: &str| {
+            let fits = |(start, end): &(&str, &str)| name.starts_with(start) && name.ends_with(end);
+            NAMES.contains(&name) || STARTS_AND_ENDS.iter().any(fits)
+        };
+        disk.make_private(&self.store_path_root_dir, &is_stored);
+        let directories = self.directories();
+        for dir in directories.further().iter().chain([&directories.first]) {
+            if let (Some(parent), Some(name)) = (dir.parent(), dir.file_name())
+                && disk.exists(dir).unwrap_or(false)
+            {
+                let set_aside = format!("{}.before-", name.display());
+                disk.make_private(parent, &|name| name.starts_with(&set_aside));
+            }
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Configuration as _;
+
+    #[test]
+    fn what_an_earlier_release_has_stored_becomes_private_and_the_operators_directories_stay() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let top = tempfile::tempdir().unwrap();
+        let modes = [
+            ("root", 0o755),
+            ("root/port-forwarding", 0o755),
+            ("root/dledger-n0", 0o750),
+            ("root/extents", 0o750),
+            ("root/checkpoint", 0o750),
+            ("root/checkpoint/blobs", 0o750),
+            ("root/before-20270101T000000.000Z", 0o750),
+            ("disk", 0o755),
+            ("disk/dledger-g-n0.before-20270101T000000.000Z", 0o750),
+            ("namesrv", 0o750),
+        ];
+        for name in modes.iter().map(|it| it.0).chain(["disk/dledger-g-n0"]) {
+            let path = top.path().join(name);
+            std::fs::create_dir(&path).unwrap();
+            std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        let (at, disk) = (top.path().display(), raft_log::RealDisk::new());
+        let text =
+            format!("brokerName=g\nstorePathRootDir={at}/root\nstorePathCommitLog={at}/disk");
+        BrokerConfig::from_text(&text).unwrap().make_store_private(&disk);
+        disk.create(&top.path().join("namesrv/kv.groups-9876.json")).unwrap();
+        let text = format!("kvConfigPath={at}/namesrv/kv.json");
+        crate::NamesrvConfig::from_text(&text).unwrap().make_files_private(&disk);
+        for (name, mode) in modes {
+            assert_eq!(
+                top.path().join(name).metadata().unwrap().permissions().mode() & 0o777,
+                mode,
+                "{name}"
+            );
+        }
+    }
 
     #[test]
     fn additional_commit_log_paths_get_a_per_broker_subdirectory() {

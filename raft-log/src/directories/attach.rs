@@ -42,6 +42,7 @@ impl<D: Disk> SpreadDisk<D> {
         let mut further = Vec::new();
         for dir in configured {
             if is_usable(&disk, first, &dir, listed.contains(&dir), options)? {
+                disk.make_private(&dir, &files::belongs_to_log);
                 further.push(dir);
             }
         }

@@ -5,20 +5,16 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::Disk;
 use crate::error::{IoContext as _, LogError};
-use crate::files::{self, FileKind, sealed_text};
+use crate::files::{self, DIRECTORIES, FileKind, OWNER, sealed_text};
 use crate::options::LogOptions;
 
-/// File in the primary directory that lists the additional directories in use.
-const LIST: &str = "directories";
 const LIST_TITLE: &str = "raftmq directories, format 1";
-/// File in an additional directory that names the member owning its segments.
-const OWNER: &str = "owner";
 const OWNER_TITLE: &str = "raftmq segments, format 1";
 /// Suffix of the marker file that the primary directory holds for each segment stored elsewhere.
 const MARKER: &str = ".elsewhere";
 
 pub(super) fn load_list<D: Disk>(disk: &D, first: &Path) -> Result<Vec<PathBuf>, LogError> {
-    let path = first.join(LIST);
+    let path = first.join(DIRECTORIES);
     let Some(text) = read(disk, &path)? else { return Ok(Vec::new()) };
     let mut fields = sealed_text::open(LIST_TITLE, &text).ok_or_else(|| {
         LogError::corrupt(
@@ -36,7 +32,7 @@ pub(super) fn store_list<D: Disk>(
     further: &[PathBuf],
 ) -> Result<(), LogError> {
     let lines: String = further.iter().map(|dir| format!("path={}\n", dir.display())).collect();
-    files::store_sealed(disk, first, LIST, &sealed_text::seal(LIST_TITLE, &lines))
+    files::store_sealed(disk, first, DIRECTORIES, &sealed_text::seal(LIST_TITLE, &lines))
 }
 
 fn owner_text(options: &LogOptions) -> String {

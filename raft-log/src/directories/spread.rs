@@ -123,6 +123,10 @@ impl<D: Disk> Disk for SpreadDisk<D> {
         self.disk.create_dir_all(dir)
     }
 
+    fn make_private(&self, dir: &Path, is_stored: &dyn Fn(&str) -> bool) {
+        self.disk.make_private(dir, is_stored);
+    }
+
     fn create(&self, path: &Path) -> io::Result<D::File> {
         let Some((spread, name, start)) = self.segment(path) else { return self.disk.create(path) };
         let dir = self.place(spread, start)?;

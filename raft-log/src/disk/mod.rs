@@ -11,6 +11,7 @@ mod bus_error;
 pub mod fault;
 mod freeing;
 mod handle;
+mod modes;
 mod pages;
 mod real;
 mod scarce;
@@ -28,6 +29,7 @@ use rustix::io::Errno;
 pub use bus_error::touch_what_the_kernel_could_not_read;
 pub(crate) use bus_error::{LINE_TITLE, NOTE};
 pub use freeing::{SpareRoom, bytes_being_freed};
+pub use modes::create_private_dir;
 pub(crate) use pages::{Pages, page_begin};
 pub use real::{RealDisk, RealFile};
 pub(crate) use scarce::is_resource_exhausted;
@@ -78,8 +80,11 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// An exclusive directory lock, released on drop.
     type Lock: Send + Sync + 'static;
 
-    /// Creates a directory and its parents; succeeds when it exists.
+    /// Creates a directory and its parents; succeeds when it exists. Like a new file, it gives "others" no rights.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
+    /// Removes the rights of "others" from the entries of `dir` whose names `is_stored` accepts. `dir` itself changes
+    /// only if it holds nothing else, and is no mount point, home directory or the like. A failure is only logged.
+    fn make_private(&self, _dir: &Path, _is_stored: &dyn Fn(&str) -> bool) {}
     /// Creates a file for reading and writing; fails when the name exists.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
     /// Opens an existing file for reading and writing.

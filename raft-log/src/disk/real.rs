@@ -16,7 +16,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::future::Future;
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::{Arc, OnceLock, mpsc};
 
@@ -27,7 +27,7 @@ use rustix::io::{Errno, ReadWriteFlags, retry_on_intr};
 use super::handle::{self, Handle, OpenFile, open_with_retry};
 use super::scarce::start_thread;
 use super::view::RealMap;
-use super::{Disk, DiskFile, Lane, PAGE_BYTES, SpareRoom, is_unreadable};
+use super::{Disk, DiskFile, Lane, PAGE_BYTES, SpareRoom, is_unreadable, modes};
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -102,13 +102,17 @@ impl Disk for RealDisk {
     type Lock = RealLock;
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        std::fs::create_dir_all(dir)
+        modes::create_dir_all(dir)
+    }
+
+    fn make_private(&self, dir: &Path, is_stored: &dyn Fn(&str) -> bool) {
+        modes::make_private(dir, is_stored);
     }
 
     fn create(&self, path: &Path) -> io::Result<RealFile> {
         let mut options = OpenOptions::new();
-        let handle = Handle::open(path, options.read(true).write(true).create_new(true))?;
-        Ok(RealFile { handle })
+        options.read(true).write(true).create_new(true).mode(modes::FILE);
+        Ok(RealFile { handle: Handle::open(path, &options)? })
     }
 
     fn open(&self, path: &Path) -> io::Result<RealFile> {
@@ -158,7 +162,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, path: &Path) -> io::Result<RealLock> {
         let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false);
+        options.read(true).write(true).create(true).truncate(false).mode(modes::FILE);
         let file = open_with_retry(|| options.open(path))?;
         match file.try_lock() {
             Ok(()) => Ok(RealLock { _file: file }),

@@ -8,8 +8,6 @@ use crate::disk::Disk;
 use crate::error::{IoContext as _, LogError};
 use crate::files;
 
-const NAME: &str = "former-keys";
-
 /// The retired-keys file in a log's directory. Its methods do blocking I/O.
 #[derive(Clone)]
 pub struct FormerKeysFile<D: Disk> {
@@ -28,7 +26,7 @@ impl<D: Disk> FormerKeysFile<D> {
     /// # Errors
     /// When disk I/O fails.
     pub fn load(&self) -> Result<Vec<u8>, LogError> {
-        let path = self.dir.join(NAME);
+        let path = self.dir.join(files::FORMER_KEYS);
         match files::exists(&self.disk, &path)? {
             true => Ok(files::read_if_readable(&self.disk, &path)?.unwrap_or_default()),
             false => Ok(Vec::new()),
@@ -43,7 +41,7 @@ impl<D: Disk> FormerKeysFile<D> {
         let (disk, dir) = (&self.disk, &self.dir);
         disk.create_dir_all(dir).during("create", dir)?;
         files::reserve::with_reserve(disk, dir, || {
-            files::replace_with(disk, dir, &dir.join(NAME), &[wrapped]).map(drop)
+            files::replace_with(disk, dir, &dir.join(files::FORMER_KEYS), &[wrapped]).map(drop)
         })
     }
 }

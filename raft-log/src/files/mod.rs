@@ -43,6 +43,11 @@ pub(crate) const HISTORY: &str = "history";
 pub(crate) const INSTALL: &str = "install";
 pub(crate) const LOCK: &str = "lock";
 pub(crate) const RESERVE: &str = "reserve";
+const FORMER_KEYS: &str = "former-keys";
+/// File in the primary directory that lists the additional directories in use.
+pub(crate) const DIRECTORIES: &str = "directories";
+/// File in an additional directory that names the member owning its segments.
+pub(crate) const OWNER: &str = "owner";
 const TEMPORARY: &str = ".tmp";
 const INDEX: &str = ".index";
 const SNAPSHOT: &str = ".snapshot";
@@ -74,6 +79,30 @@ impl FileKind {
         }
         number.parse().map_or(Self::Other, kind)
     }
+}
+
+/// Whether a log makes files of this name. Its directory may be one that the operator uses for other files too.
+pub(crate) fn belongs_to_log(name: &str) -> bool {
+    const SMALL: [&str; 13] = [
+        IDENTITY,
+        HARD_STATE,
+        RECOVERY_STATE,
+        UNSYNCED,
+        HEARD,
+        MEMBERS,
+        HISTORY,
+        INSTALL,
+        LOCK,
+        RESERVE,
+        FORMER_KEYS,
+        DIRECTORIES,
+        OWNER,
+    ];
+    let stem = name.split('.').next().unwrap_or(name);
+    SMALL.contains(&name.strip_suffix(TEMPORARY).unwrap_or(name))
+        || name.as_bytes() == crate::disk::NOTE.to_bytes()
+        || matches!(FileKind::of(stem), FileKind::Segment(_))
+        || stem.starts_with("partial-") && name.contains(SNAPSHOT)
 }
 
 /// Whether the space of removed files is needed immediately.

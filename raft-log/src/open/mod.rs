@@ -78,6 +78,7 @@ fn open<D: Disk>(disk: &D, dir: &Path, options: &LogOptions) -> Result<Opened<D>
 /// Creates the directory if it is missing, and takes its lock.
 pub(crate) fn lock<D: Disk>(disk: &D, dir: &Path) -> Result<D::Lock, LogError> {
     disk.create_dir_all(dir).during("create", dir)?;
+    disk.make_private(dir, &files::belongs_to_log);
     let lock_path = dir.join(files::LOCK);
     disk.lock(&lock_path).map_err(|error| match error.kind() {
         std::io::ErrorKind::WouldBlock => LogError::Locked { dir: dir.to_path_buf() },

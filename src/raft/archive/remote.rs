@@ -84,6 +84,23 @@ impl Remote {
         Ok(Arc::clone(&self.clients().await?.plain))
     }
 
+    /// Makes the folders of an object in a directory, because `object_store` would let every user read them. The
+    /// directory itself is the operator's, and stays as it is.
+    async fn make_folders(&self, object: &Path) -> Result<(), ArchiveError> {
+        let Location::Directory(root) = &self.location else { return Ok(()) };
+        let mut folder = root.clone();
+        let mut names = Vec::from_iter(object.parts().map(|name| name.as_ref().to_owned()));
+        names.pop();
+        let make = move || {
+            names.iter().try_for_each(|name| {
+                folder.push(name);
+                raft_log::create_private_dir(&folder)
+                    .map_err(|error| ArchiveError::Store(format!("{}: {error}", folder.display())))
+            })
+        };
+        tokio::task::spawn_blocking(make).await.map_err(|error| failure(&error))?
+    }
+
     async fn find(&self, name: &str) -> Result<Option<GetResult>, ArchiveError> {
         match self.client().await?.get(&path(name)?).await {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
@@ -215,6 +232,7 @@ impl ObjectStore for Remote {
                 (self.clients().await?, path(name)?, Parts::new(content));
             let (first, needs_checksum) =
                 (parts.next().await?, self.needs_checksum.load(Ordering::Relaxed));
+            self.make_folders(&path).await?;
             let client = match first.content_length() {
                 _ if needs_checksum => &clients.with_checksum,
                 ..=SMALL_UPLOAD_BYTES => &clients.plain,
@@ -328,6 +346,23 @@ mod tests {
     async fn an_upload_may_take_longer_than_the_read_timeout() {
         let store = Location::Bucket(bucket(|_| 200).await).store();
         store.put("slow", vec![vec![0; 1 << 20].into()]).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn the_folders_in_a_directory_give_others_no_rights_and_the_directory_keeps_its_mode() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        for name in ["", "a%20cluster"] {
+            std::fs::create_dir_all(path(name)).unwrap();
+            std::fs::set_permissions(path(name), std::fs::Permissions::from_mode(0o775)).unwrap();
+        }
+        let store = Location::Directory(directory.path().to_owned()).store();
+        store.put("a%20cluster/group/object", vec![Bytes::new()]).await.unwrap();
+        let mode = |name| path(name).metadata().unwrap().permissions().mode() & 0o777;
+        assert_eq!((mode(""), mode("a%20cluster")), (0o775, 0o770));
+        assert_eq!(mode("a%20cluster/group") & 0o007, 0);
+        assert!(path("a%20cluster/group/object").is_file());
     }
 
     #[tokio::test]

@@ -127,6 +127,7 @@ impl NameServer {
         });
         let groups_file =
             directory.map_or_else(|| KnownGroups::path(&config), |it| it.join(HOSTED_GROUPS_FILE));
+        config.make_files_private(&disk);
         let kv = KvConfig::load(&disk, &config.kv_config_path)?;
         let mut known = KnownGroups::load(&disk, &groups_file);
         check_known_groups(&config, &known, &groups_file, is_local)?;

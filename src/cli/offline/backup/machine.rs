@@ -136,5 +136,6 @@ fn move_to(dir: &Path, root: &Path, aside: &str) -> std::io::Result<PathBuf> {
     let [from_parent, to_parent] = [&dir, &to].map(|it| it.parent().unwrap_or(it));
     disk.create_dir_all(to_parent)?;
     disk.rename(&dir, &to)?;
+    disk.make_private(&to, &|_| true);
     disk.sync_dir(to_parent).and(disk.sync_dir(from_parent)).map(|()| to.clone())
 }

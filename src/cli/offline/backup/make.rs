@@ -69,7 +69,7 @@ pub(super) async fn make(config: &BrokerConfig, to: &Location) -> Result<(), Err
         _ => last,
     };
     if let Location::Directory(directory) = to {
-        std::fs::create_dir_all(directory)?;
+        raft_log::Disk::create_dir_all(&raft_log::RealDisk::new(), directory)?;
     }
     let (archive, history, term) = (config.archive_at(to), &history, hard_state.term.0);
     let crc_at = |index| chain_crc_at(&log, start, LogIndex(index)).filter(|_| index <= last.index);

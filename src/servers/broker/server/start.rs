@@ -75,6 +75,7 @@ pub async fn start<H: Host>(
     let only_trusted = (!config.authentication_enabled).then(|| Arc::clone(&trusted_networks));
     let side_ports = SidePorts::open(&config, &trusted_networks).await?;
     open::check_root(host, &config)?;
+    config.make_store_private(&host.disk());
     let secured = Secured::as_configured(&config)?;
     let mut options = replica_options(host, &config, listen, &secured);
     options.trusted_networks.clone_from(&only_trusted);

@@ -10,7 +10,7 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_log::LogIndex;
+use raft_log::{Disk as _, LogIndex, RealDisk};
 use raftmq_base::contained::contained;
 
 use super::chunks::{Chunks, Joiner};
@@ -209,6 +209,8 @@ fn await_holder(dir: &Path) {
 }
 
 fn open_database(dir: &Path) -> Result<sled::Db, String> {
+    // sled would let every user read these directories. If they cannot be made, it reports why.
+    let _ = [dir, &dir.join("blobs")].map(|dir| RealDisk::new().create_dir_all(dir));
     let config = sled::Config::new()
         .path(dir)
         .cache_capacity(CACHE_BYTES)
