@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::time::Duration;
 
-use raftmq_client::types::{Credentials, DialSettings, Dialer, MessageQueue, RaftStatus};
+use raftmq_client::types::{
+    Credentials, DialSettings, Dialer, KeyPasswords, MessageQueue, RaftStatus,
+};
 use raftmq_client::{
     Admin, Client, ClientError, ClientOptions, ClientSecurity, ConsumeFrom, ConsumeResult,
     ConsumerOptions, LitePullConsumer, LitePullOptions, Message, MessageModel, PopConsumer,
@@ -70,6 +72,7 @@ async fn accounts_and_tls(secret: &str) -> Outcome {
         .with_credentials(Credentials::new("shop", secret))
         .with_tls(Dialer::new(&settings)?);
     Client::start_secured(ClientOptions::new("name-server:9876"), security).await?;
+    Dialer::skipping_verification(&DialSettings::default(), &KeyPasswords::default())?;
     Ok(())
 }
 

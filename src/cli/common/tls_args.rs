@@ -11,7 +11,7 @@ use raftmq_protocol::credentials::Secret;
 /// such as `key` too.
 #[derive(Debug, Clone, Default, Args)]
 pub struct TlsArgs {
-    /// Connect with TLS.
+    /// Connect with TLS. Without a named CA, the system's CAs verify each certificate and its name.
     #[arg(
         id = "tls_enable",
         long = "tls",
@@ -30,6 +30,15 @@ pub struct TlsArgs {
         help_heading = "TLS"
     )]
     pub trust: Option<PathBuf>,
+    /// Connect with TLS and accept any server certificate, unless a CA is named.
+    #[arg(
+        id = "tls_skip_verify",
+        long = "tlsSkipVerify",
+        env = "TLS_SKIP_VERIFY",
+        global = true,
+        help_heading = "TLS"
+    )]
+    pub skips_verification: bool,
     /// Also verify that the server certificate matches the host name or address.
     #[arg(
         id = "tls_name",
@@ -89,13 +98,17 @@ impl TlsArgs {
         let files = self.certificate.clone().zip(self.key.clone());
         let password = self.key_password.clone().unwrap_or_default();
         let certificate = files.map(|(certificate, key)| CertificateFiles { certificate, key });
-        if self.enable || self.trust.is_some() || certificate.is_some() {
+        if self.enable || self.skips_verification || self.trust.is_some() || certificate.is_some() {
             let mut passwords = KeyPasswords::default();
             if let Some(files) = &certificate {
                 passwords = passwords.with(&files.key, "TLS_KEY_PASSWORD", &password);
             }
             let settings = DialSettings { authorities: self.trust.clone(), certificate };
-            Dialer::with(&settings, &passwords, self.checks_name)?.use_in_process();
+            let dialer = match self.skips_verification && self.trust.is_none() {
+                true => Dialer::skipping_verification(&settings, &passwords),
+                false => Dialer::with(&settings, &passwords, self.checks_name),
+            };
+            dialer?.use_in_process();
         }
         Ok(())
     }

@@ -151,7 +151,8 @@ impl Default for TlsSettings {
 /// How a process connects to servers with TLS.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DialSettings {
-    /// The CAs for verifying server certificates. If `None`, any certificate is accepted.
+    /// The CAs for verifying server certificates. If `None`, a client verifies the certificate and its name against
+    /// the system's CAs, and a server accepts any certificate of another server.
     pub authorities: Option<PathBuf>,
     /// The client certificate, presented to servers that request one.
     pub certificate: Option<CertificateFiles>,

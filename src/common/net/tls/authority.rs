@@ -1,7 +1,8 @@
 //! Checks the certificates of servers.
 //!
 //! Clients reach brokers at the addresses in routes, which certificates rarely list. So, like RocketMQ, a client
-//! verifies the signing CA, and verifies the hostname only if configured to.
+//! verifies the signing CA, and verifies the hostname only if configured to, or if the CAs are the
+//! system's.
 //!
 //! Invariant: even with verification disabled, the server must prove that it holds the key of the certificate it
 //! presents.

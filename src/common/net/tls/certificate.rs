@@ -109,6 +109,13 @@ pub(super) fn authorities(file: &Path) -> Result<Arc<RootCertStore>, Certificate
     Ok(Arc::new(roots))
 }
 
+/// The CAs that this machine trusts, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`. Unreadable ones are left out.
+pub(super) fn system_authorities() -> Arc<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    Arc::new(roots)
+}
+
 fn chain(file: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let pem = pem(file)?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();

@@ -259,7 +259,9 @@ mod tests {
         let port = Port::for_remoting(&TlsSettings::default()).unwrap().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let dialer = Dialer::new(&DialSettings::default()).unwrap();
+        let dialer =
+            Dialer::skipping_verification(&DialSettings::default(), &KeyPasswords::default())
+                .unwrap();
         for is_plain in [true, false] {
             let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
             let (near, far) = (near.unwrap(), far.unwrap().0);

@@ -73,6 +73,9 @@ fn pass_tls(config: &BrokerConfig, command: &mut Command) {
     if let Some(authorities) = dialing.authorities {
         command.arg("--tlsTrustCertPath").arg(authorities);
         command.args(config.tls_client_auth_server_name.then_some("--tlsAuthServerName"));
+    } else {
+        // The console trusts what its broker trusts.
+        command.arg("--tlsSkipVerify");
     }
     if let Some(files) = dialing.certificate {
         let password = match files.key == config.tls_client_key_path {

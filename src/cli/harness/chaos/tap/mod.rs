@@ -78,7 +78,7 @@ impl Tap {
                 (TlsMode::Enforcing, mut settings) => {
                     // The server is this run's own, and its gRPC port may have a certificate of another authority.
                     settings.authorities = None;
-                    Some(Dialer::with(&settings, &rules.key_passwords, false)?)
+                    Some(Dialer::skipping_verification(&settings, &rules.key_passwords)?)
                 }
                 _ => None,
             },
