@@ -26,7 +26,7 @@ settings_with_tls! {
         /// Dangerous ignored keys in the file: ignoring them stores messages in a different location, or for less time,
         /// than the operator expects.
         costly_keys: Vec<String>,
-        /// Keys whose value is meant as true and counts as false, such as `true # on`.
+        /// Keys whose value is meant as true and counts as false, such as `true # on`. Never a switch for access.
         misread_switches: Vec<String>,
         /// The keys of the group's settings that the file lacks. Their defaults shorten no retention.
         absent_group_keys: BTreeSet<&'static str>,
@@ -166,13 +166,17 @@ settings_with_tls! {
 
     "Access" => {
         [Equal] trusted_networks: Networks = "trustedNetworks", "", "", Any,
-            "The IP addresses and networks that are served without an account, separated by commas. This machine always \
-             is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
+            "The IP addresses and networks that a broker without accounts serves, separated by commas. List those of all \
+             applications, tools, servers and monitoring. This machine and the group's members are always served, so \
+             127.0.0.1 admits no others, and 0.0.0.0/0,::/0 admits all. Required if this file names an address other \
+             than loopback. With accounts it limits only /metrics, and is required if that port listens beyond \
+             loopback. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         [Equal] authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
             "Whether clients and tools have to sign their requests as a user: see docs/deploy/security.md. Set \
              innerClientAuthenticationCredentials on all brokers and name servers first.";
         [Equal] authorization_enabled: bool = "authorizationEnabled", "false", "", Any,
-            "Whether users are restricted to their permissions. Super users may do everything.";
+            "Whether users are restricted to their permissions. Super users may do everything. With \
+             authenticationEnabled=true the file must set this key, to either value.";
         [Equal] init_authentication_user: Option<Credentials> = "initAuthenticationUser", "", "", Any,
             "The initial super user, {\"username\":\"NAME\",\"password\":\"SECRET\"}. Once updateUser has changed that \
              user, this key no longer applies.";
@@ -180,7 +184,8 @@ settings_with_tls! {
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which brokers and name servers sign requests to each other, \
              {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \
-             initAuthenticationUser.";
+             initAuthenticationUser. While the secret is replaced, the further field \"acceptedSecretKey\" has a second \
+             secret with which other servers may sign.";
         [Equal] authentication_whitelist: BTreeSet<i32> = "authenticationWhitelist", "", "", Any,
             "Codes of requests that need no signature, separated by commas.";
         [Equal] authorization_whitelist: BTreeSet<i32> = "authorizationWhitelist", "", "", Any,
@@ -261,7 +266,7 @@ settings_with_tls! {
 
     "TLS between the members of a group" => {
         [Equal] tls_peer_mode: TlsMode = "tls.peer.mode", "enforcing", "", Any,
-            "Applies when tls.peer.certPath is set. enforcing accepts and opens only connections on which both members \
+            "Needs tls.peer.certPath. enforcing accepts and opens only connections on which both members \
              present a certificate from the same CA. permissive also allows members that have no TLS yet. disabled \
              means plaintext. (Not a key of RocketMQ.)";
         [Member] tls_peer_cert_path: PathBuf = "tls.peer.certPath", "", "", Any,
@@ -530,8 +535,8 @@ settings_with_tls! {
             "The port of the web console for viewing and managing the whole cluster, such as 8443. 0: none. With \
              tls.server.certPath it accepts only HTTPS. (Not a key of RocketMQ.)";
         [Member] console_bind_address: IpAddr = "consoleBindAddress", "127.0.0.1", "", Any,
-            "The local address of the web console. Without authentication, anyone who can reach it may change \
-             everything. (Not a key of RocketMQ.)";
+            "The local address of the web console. Without authentication, anyone in trustedNetworks may change \
+             everything there. (Not a key of RocketMQ.)";
     }
 
     "Pulling" => {

@@ -29,6 +29,10 @@ impl BrokerConfig {
             let listed = all.iter_mut().filter(|(spec, _)| spec.key == "storePathDLedgerCommitLog");
             listed.for_each(|(_, value)| *value = paths.render());
         }
+        // Written out, this default would ask for a certificate.
+        all.retain(|(spec, value)| {
+            spec.key != "tls.peer.mode" || value != spec.default || self.member_tls().is_some()
+        });
         all
     }
 
@@ -237,7 +241,7 @@ mod tests {
             [("true # on", 1), ("\"true\"", 1), ("yes", 1), ("false # off", 0), ("no", 0)]
         {
             assert_eq!(
-                BrokerConfig::from_text(&format!("authenticationEnabled={value}"))
+                BrokerConfig::from_text(&format!("traceOn={value}"))
                     .unwrap()
                     .misread_switches
                     .len(),

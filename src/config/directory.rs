@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use raftmq_base::text_file;
 
 use super::broker_rules::store_root;
-use super::{BrokerConfig, ConfigError, Environment, PeerAddress, Problem, Properties};
+use super::{BrokerConfig, Check, ConfigError, Environment, PeerAddress, Problem, Properties};
 
 const EXTENSION: &str = "conf";
 
@@ -86,13 +86,25 @@ pub fn own_members(
     directory: &Path,
     overrides: &[(&str, &str)],
 ) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
-    members_of(&read(directory)?, overrides, &Environment::of_process())
+    members_of(&read(directory)?, overrides, &Environment::of_process(), super::no_check)
+}
+
+/// Like [`own_members`], for the process that is to run them.
+///
+/// # Errors
+/// Also if a member may not start with its file.
+pub fn members_to_start(
+    directory: &Path,
+    overrides: &[(&str, &str)],
+) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
+    members_of(&read(directory)?, overrides, &Environment::of_process(), super::start::check)
 }
 
 pub(super) fn members_of(
     files: &[GroupFile],
     overrides: &[(&str, &str)],
     machine: &Environment,
+    check: Check<BrokerConfig>,
 ) -> Result<Vec<(String, BrokerConfig)>, ConfigError> {
     let mut members = Vec::new();
     for file in files {
@@ -101,7 +113,7 @@ pub(super) fn members_of(
         let environment = Environment { home, ..machine.clone() };
         if !file.is_for_other_machines(&environment) {
             let origin = file.path.display().to_string();
-            let config = super::read(&origin, &file.text, overrides, &environment)?;
+            let config = super::read(&origin, &file.text, overrides, &environment, check)?;
             members.push((origin, config));
         }
     }
@@ -134,7 +146,7 @@ mod tests {
             std::fs::create_dir_all(home.join(log)).unwrap();
         }
         let machine = Environment { home: home.to_owned(), ..Environment::fixed() };
-        let members = members_of(&read(home).unwrap(), &[], &machine).unwrap();
+        let members = members_of(&read(home).unwrap(), &[], &machine, crate::no_check).unwrap();
         let found = members
             .iter()
             .map(|(_, it)| (it.store_path_root_dir.clone(), it.address_problem.is_some()));
@@ -144,8 +156,18 @@ mod tests {
         );
 
         write(home, "e", "127.0.0.1", 1);
-        let clash = members_of(&read(home).unwrap(), &[], &machine).unwrap_err();
+        let clash = members_of(&read(home).unwrap(), &[], &machine, crate::no_check).unwrap_err();
         assert!(clash.to_string().contains("a.conf has the same value"), "{clash}");
+    }
+
+    #[test]
+    fn the_start_rules_apply_to_a_directory_only_for_the_process_that_runs_it() {
+        let home = tempfile::tempdir().unwrap();
+        write(home.path(), "a", "127.0.0.1", 1);
+        let slip = [("authenticationEnable", "true")];
+        assert_eq!(own_members(home.path(), &slip).unwrap().len(), 1);
+        let refused = members_to_start(home.path(), &slip).unwrap_err();
+        std::assert_matches!(refused.problem, Problem::Misspelt { .. });
     }
 
     #[test]

@@ -8,10 +8,15 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
-use super::broker_rules::LOG_DIRECTORY_PREFIX;
+use raftmq_net::networks::Networks;
+
+use super::broker_rules::{LOG_DIRECTORY_PREFIX, given};
 use super::setting::member_number;
+use super::start::TRUSTED_NETWORKS;
+use super::{Problem, Properties, Setting as _};
 
 const DISCARD_PORT: u16 = 9;
+const TRUSTED_NETWORKS_VARIABLE: &str = "RAFTMQ_TRUSTED_NETWORKS";
 
 /// Defaults that depend on the machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +29,8 @@ pub struct Environment {
     pub home: PathBuf,
     /// The default of `namesrvAddr`.
     pub namesrv_addr: String,
+    /// The default of `trustedNetworks`.
+    pub trusted_networks: String,
 }
 
 impl Environment {
@@ -35,7 +42,26 @@ impl Environment {
                 .map_or_else(|| "127.0.0.1".to_owned(), |ip| ip.to_string()),
             home,
             namesrv_addr: std::env::var("NAMESRV_ADDR").unwrap_or_default(),
+            trusted_networks: std::env::var_os(TRUSTED_NETWORKS_VARIABLE)
+                .unwrap_or_default()
+                .display()
+                .to_string(),
         }
+    }
+
+    /// Sets `trustedNetworks` in a file that lacks it.
+    pub(crate) fn complete(&self, file: &mut Properties) -> Result<(), Problem> {
+        let value = &self.trusted_networks;
+        if !value.is_empty() && !given(file, TRUSTED_NETWORKS) {
+            let key = TRUSTED_NETWORKS_VARIABLE.to_owned();
+            Networks::parse(value).map_err(|expected| Problem::Value {
+                key,
+                value: value.clone(),
+                expected,
+            })?;
+            file.set(TRUSTED_NETWORKS, value);
+        }
+        Ok(())
     }
 
     /// Returns whether `ip` is only the fallback of a machine without a default route, as while its network is late.
@@ -85,6 +111,7 @@ impl Environment {
             ip: "127.0.0.1".to_owned(),
             home: PathBuf::from("."),
             namesrv_addr: String::new(),
+            trusted_networks: String::new(),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use raftmq_protocol::credentials::Secret;
 use thiserror::Error;
 
 use super::properties::PropertiesError;
@@ -26,13 +27,19 @@ pub enum Problem {
     #[error(transparent)]
     Syntax(#[from] PropertiesError),
     /// The key does not take this value.
-    #[error("{key}={value} is not valid: expected {expected}{advice}", advice = quote_or_comment_hint(.value))]
+    #[error("{key}={} is not valid: expected {expected}{}", without_secret(.value), quote_or_comment_hint(.value))]
     Value {
         key: String,
         value: String,
         /// A description of the values that the key takes.
         expected: String,
     },
+    /// The key is unknown, and resembles a switch for access or TLS.
+    #[error(
+        "the key {} is unknown, so it would protect nothing; write {switch}, or remove the line",
+        .key.escape_default()
+    )]
+    Misspelt { key: String, switch: &'static str },
     /// A required key is missing.
     #[error("{key} is missing; {fix}")]
     Missing {
@@ -47,7 +54,7 @@ pub enum Problem {
         fix: String,
     },
     /// The value contradicts other settings.
-    #[error("{key}={value} does not fit the other settings: {reason}; {fix}")]
+    #[error("{key}={} does not fit the other settings: {reason}; {fix}", without_secret(.value))]
     Contradiction {
         /// The key to change.
         key: &'static str,
@@ -63,6 +70,17 @@ impl Problem {
     /// Whether the same file may work later, because only an address or the resolution of a host name is missing.
     pub fn is_transient(&self) -> bool {
         matches!(self, Problem::NoOwnAddress { .. })
+    }
+}
+
+/// Masks the end of a value that has run into a secret, as after a lost line end or a trailing backslash.
+pub(super) fn without_secret(value: &str) -> String {
+    let lower = value.to_ascii_lowercase();
+    let ends = ["password", "secretkey"].into_iter().flat_map(|word| lower.match_indices(word));
+    let ends = ends.map(|(at, word)| at + word.len());
+    match ends.filter(|end| lower[*end..].starts_with(['=', ':', '"', '\'', ' ', '\t'])).min() {
+        Some(end) => format!("{}{}", &value[..end], Secret::MASK),
+        None => value.to_owned(),
     }
 }
 

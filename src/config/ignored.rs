@@ -2,7 +2,7 @@
 //!
 //! Invariant: no key is listed as both ignored and supported. A test checks this.
 
-use super::{Properties, Warning};
+use super::{BrokerConfig, KeySpec, NamesrvConfig, Properties, ProxyConfig, Warning};
 
 /// Keys that have no effect for the same reason.
 #[derive(Debug, Clone, Copy)]
@@ -12,6 +12,14 @@ pub struct IgnoredKeys {
     /// Whether a user may rely on these keys, which warrants a warning.
     pub missed: bool,
     pub keys: &'static [&'static str],
+}
+
+/// Whether any server of raftmq reads this key, or knows it from RocketMQ.
+pub(super) fn is_known(key: &str) -> bool {
+    let read = [BrokerConfig::KEYS, NamesrvConfig::KEYS, ProxyConfig::KEYS].into_iter().flatten();
+    let mut ignored = [BROKER_KEYS, NAMESRV_KEYS, PROXY_KEYS].into_iter().flatten();
+    read.flat_map(KeySpec::names).any(|name| name == key)
+        || ignored.any(|it| it.keys.contains(&key))
 }
 
 const TLS_FIXED_KEYS: IgnoredKeys = IgnoredKeys {

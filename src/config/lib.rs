@@ -3,7 +3,7 @@
 //! Every key is one row of a table (`broker.rs`, `namesrv.rs`, `proxy.rs`). The row defines the typed field, the
 //! range check and the entry in the reference under `conf/`, and makes the key known, so that unknown keys get a
 //! warning. Files of RocketMQ users work unchanged: keys that have no effect here are logged and skipped. Only a key
-//! that would be unsafe to skip is refused.
+//! that would be unsafe to skip is refused. `start.rs` has the further rules for a server that is about to start.
 //!
 //! Invariant: a configuration that was read satisfies every rule between its keys.
 //!
@@ -43,7 +43,9 @@ mod reference;
 pub mod secret_files;
 mod setting;
 mod shared_file;
+mod start;
 mod storage;
+mod switches;
 mod table;
 mod tls;
 mod tolerated;
@@ -62,6 +64,7 @@ pub use reference::{effective, reference};
 pub use setting::{
     FlushDiskType, Hours, MemberIds, MetricsExporterType, PeerAddress, Setting, split_host_port,
 };
+pub use start::{ServerConfig, TRUSTED_NETWORKS_ADVICE};
 pub use storage::{Paths, TieredStorageLevel};
 pub use table::{Allowed, KeySpec, KeyTrait};
 pub use warning::Warning;
@@ -92,21 +95,39 @@ pub trait Configuration: Sized {
 
     /// Parses `text` without machine-dependent defaults. For tests and programs that embed the broker.
     fn from_text(text: &str) -> Result<Self, ConfigError> {
-        read("text", text, &[], &Environment::fixed())
+        read("text", text, &[], &Environment::fixed(), no_check)
     }
 
     /// Reads the file at `path`. `overrides` from the command line take precedence.
     fn load(path: &Path, overrides: &[(&str, &str)]) -> Result<Self, ConfigError> {
-        let origin = path.display().to_string();
-        let text = text_file::read_with_comments(path, |text| Self::properties(text).ok())
-            .map_err(|error| ConfigError { origin: origin.clone(), problem: error.into() })?;
-        read(&origin, &text, overrides, &Environment::of_process())
+        load(Some(path), overrides, no_check)
     }
 
     /// The configuration without a file: defaults and `overrides`.
     fn without_file(overrides: &[(&str, &str)]) -> Result<Self, ConfigError> {
-        read("command line", "", overrides, &Environment::of_process())
+        load(None, overrides, no_check)
     }
+}
+
+/// Further rules for a configuration, which also see what its file has set.
+type Check<C> = fn(&C, &Properties) -> Result<(), Problem>;
+
+#[allow(clippy::unnecessary_wraps, reason = "it is a `Check`")]
+fn no_check<C>(_: &C, _: &Properties) -> Result<(), Problem> {
+    Ok(())
+}
+
+fn load<C: Configuration>(
+    path: Option<&Path>,
+    overrides: &[(&str, &str)],
+    check: Check<C>,
+) -> Result<C, ConfigError> {
+    let environment = Environment::of_process();
+    let Some(path) = path else { return read("command line", "", overrides, &environment, check) };
+    let origin = path.display().to_string();
+    let text = text_file::read_with_comments(path, |text| C::properties(text).ok())
+        .map_err(|error| ConfigError { origin: origin.clone(), problem: error.into() })?;
+    read(&origin, &text, overrides, &environment, check)
 }
 
 fn read<C: Configuration>(
@@ -114,9 +135,10 @@ fn read<C: Configuration>(
     text: &str,
     overrides: &[(&str, &str)],
     environment: &Environment,
+    check: Check<C>,
 ) -> Result<C, ConfigError> {
     let in_origin = |problem| ConfigError { origin: origin.to_owned(), problem };
-    let (config, warnings) = interpret(text, overrides, environment).map_err(in_origin)?;
+    let (config, warnings) = interpret(text, overrides, environment, check).map_err(in_origin)?;
     for warning in &warnings {
         warning.log(origin);
     }
@@ -127,24 +149,28 @@ fn interpret<C: Configuration>(
     text: &str,
     overrides: &[(&str, &str)],
     environment: &Environment,
+    check: Check<C>,
 ) -> Result<(C, Vec<Warning>), Problem> {
     let mut properties = C::properties(text)?;
     for (key, value) in overrides {
         properties.set(key, value);
     }
+    environment.complete(&mut properties)?;
     misread_paths::check(&properties)?;
     secret_files::read(&mut properties, C::keys())?;
     let mut warnings = tolerated::coerce_like_rocketmq(&mut properties, C::keys());
     let (mut config, others) = C::with_warnings(&properties, environment)?;
+    check(&config, &properties)?;
     config.note_coercions(&warnings);
     warnings.extend(others);
-    let is_secret = |key: &str| {
-        C::keys().iter().any(|spec| spec.is_secret && spec.names().any(|name| name == key))
+    // An unknown key may be a misspelt one with a secret.
+    let may_be_shown = |key: &str| {
+        C::keys().iter().any(|spec| !spec.is_secret && spec.names().any(|name| name == key))
     };
-    let whole = properties
-        .iter()
-        .filter(|(key, value)| !error::quote_or_comment_hint(value).is_empty() && !is_secret(key));
-    let taken = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    let whole = properties.iter().filter(|(key, value)| {
+        !error::quote_or_comment_hint(value).is_empty() && may_be_shown(key)
+    });
+    let taken = |(key, value): (&str, &str)| (key.to_owned(), error::without_secret(value));
     warnings.extend(whole.map(taken).map(|(key, value)| Warning::TakenWhole { key, value }));
     Ok((config, warnings))
 }

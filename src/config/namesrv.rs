@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raftmq_net::networks::Networks;
 use raftmq_protocol::credentials::{Credentials, ServerCredentials};
@@ -76,8 +76,10 @@ settings_with_tls! {
 
     "Access" => {
         trusted_networks: Networks = "trustedNetworks", "", "", Any,
-            "The IP addresses and networks that are served without an account, separated by commas. This machine always \
-             is. Default: the environment's RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
+            "The IP addresses and networks from which requests are served that no account has authenticated, separated \
+             by commas. List those of all applications, tools, servers and monitoring. This machine is always served, \
+             so 127.0.0.1 admits no other, and 0.0.0.0/0,::/0 admits all. Default: the environment's \
+             RAFTMQ_TRUSTED_NETWORKS. (Not a key of RocketMQ.)";
         authentication_enabled: bool = "authenticationEnabled", "false", "", Any,
             "Whether clients, tools and brokers have to sign their requests: see docs/deploy/security.md. \
              Users and their permissions come from the brokers.";
@@ -87,7 +89,8 @@ settings_with_tls! {
             "innerClientAuthenticationCredentials", "", "", Any,
             "The credentials with which brokers and name servers sign requests to each other, \
              {\"accessKey\":\"NAME\",\"secretKey\":\"SECRET\"}, the same in all their files. Default: \
-             initAuthenticationUser.";
+             initAuthenticationUser. While the secret is replaced, the further field \"acceptedSecretKey\" has a second \
+             secret with which other servers may sign.";
         authentication_whitelist: BTreeSet<i32> = "authenticationWhitelist", "", "", Any,
             "Codes of requests that need no signature, separated by commas.";
     }
@@ -103,7 +106,8 @@ settings_with_tls! {
 }
 
 /// Keys that `updateNamesrvConfig` must not change.
-pub const LOCKED_KEYS: &[&str] = &["configBlackList", "configStorePath", "kvConfigPath"];
+pub const LOCKED_KEYS: &[&str] =
+    &["configBlackList", "configStorePath", "kvConfigPath", "trustedNetworks"];
 
 /// Keys that take effect after a restart only.
 pub const RESTART_KEYS: &[&str] = &[
@@ -136,6 +140,22 @@ pub const RESTART_KEYS: &[&str] = &[
     "tls.client.keyPath",
     "tls.client.keyPassword",
 ];
+
+impl NamesrvConfig {
+    /// Keeps other users of the machine out of what earlier releases have stored at and beside `kvConfigPath`.
+    pub fn make_files_private(&self, disk: &impl raft_log::Disk) {
+        let path = &self.kv_config_path;
+        let (Some(dir), Some(file), Some(stem)) =
+            (path.parent(), path.file_name(), path.file_stem())
+        else {
+            return;
+        };
+        let groups = format!("{}.groups-", stem.display());
+        disk.make_private(&Path::new(".").join(dir), &|name| {
+            name == file || name.starts_with(&groups)
+        });
+    }
+}
 
 impl Configuration for NamesrvConfig {
     fn keys() -> &'static [KeySpec] {

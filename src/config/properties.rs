@@ -31,10 +31,18 @@ pub enum PropertiesError {
 }
 
 /// The keys and values of one properties text.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, Eq)]
 pub struct Properties {
     values: BTreeMap<String, String>,
     duplicates: Vec<String>,
+    /// The numbers of the lines that are not plainly `key=value`. What is read as their key may be part of a secret.
+    irregular_lines: BTreeMap<String, usize>,
+}
+
+impl PartialEq for Properties {
+    fn eq(&self, other: &Properties) -> bool {
+        self.values == other.values && self.duplicates == other.duplicates
+    }
 }
 
 impl Properties {
@@ -43,10 +51,17 @@ impl Properties {
         let mut properties = Properties::default();
         for (line, logical) in logical_lines(text) {
             let (key, value) = split(&logical);
+            let is_plain = key.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+                && logical[key.len()..].trim_start().starts_with('=')
+                // Base64 ends with this character.
+                && !value.trim().trim_matches('=').is_empty();
             let key = unescape(key).ok_or(PropertiesError::Escape { line })?;
             let value = unescape(value).ok_or(PropertiesError::Escape { line })?;
             if key.is_empty() {
                 return Err(PropertiesError::NoKey { line });
+            }
+            if !is_plain {
+                properties.irregular_lines.insert(key.clone(), line);
             }
             // RocketMQ trims values, although Java itself keeps trailing white space.
             if properties.values.insert(key.clone(), value.trim().to_owned()).is_some() {
@@ -73,6 +88,13 @@ impl Properties {
     /// All keys and values, ordered by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.values.iter().map(|(key, value)| (key.as_str(), value.as_str()))
+    }
+
+    /// How a message may refer to an unknown key: by its name, or by its line if it may be part of a secret.
+    pub(crate) fn mention(&self, key: &str) -> String {
+        self.irregular_lines
+            .get(key)
+            .map_or_else(|| key.to_owned(), |line| format!("in line {line}"))
     }
 
     /// Keys that occur more than once in the text.

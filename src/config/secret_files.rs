@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use raftmq_base::text_file;
+use raftmq_protocol::credentials::Secret;
 
 use super::broker_rules::given;
 use super::{KeySpec, Problem, Properties};
@@ -19,8 +20,12 @@ pub fn read(properties: &mut Properties, keys: &[KeySpec]) -> Result<(), Problem
     for spec in keys.iter().filter(|spec| spec.is_secret) {
         let key = key_of(spec.key);
         let Some(path) = properties.remove(&key).filter(|it| !it.is_empty()) else { continue };
-        let refused =
-            |expected: String| Problem::Value { key: key.clone(), value: path.clone(), expected };
+        let refused = |expected: String| {
+            // What is no path on this machine may be the secret itself, under the wrong key.
+            let is_path = Path::new(&path).ancestors().take(2).any(Path::exists);
+            let value = if is_path { &path } else { Secret::MASK }.to_owned();
+            Problem::Value { key: key.clone(), value, expected }
+        };
         if spec.names().any(|name| given(properties, name)) {
             return Err(refused(format!("either this key or {}, but not both", spec.key)));
         }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: `parse(render(x)) == x`, so that a printed configuration can be used as a file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -183,6 +183,15 @@ impl Setting for Option<ServerCredentials> {
         }
         let expected =
             r#"{"accessKey":"NAME","secretKey":"SECRET","acceptedSecretKey":"ANOTHER-SECRET"}"#;
+        // Ignoring a misspelt field would split the servers in the next round of a rotation.
+        let fields: BTreeMap<String, serde_json::Value> =
+            serde_json::from_str(text).unwrap_or_default();
+        let is_misspelt = |it: &String| {
+            it != "acceptedSecretKey" && it.to_ascii_lowercase().starts_with("accept")
+        };
+        if fields.keys().any(is_misspelt) {
+            return Err(expected.to_owned());
+        }
         let is_whole =
             |read: &ServerCredentials| read.secrets().all(|it| !it.expose().trim().is_empty());
         serde_json::from_str(text)
@@ -375,6 +384,7 @@ impl Setting for Vec<PeerAddress> {
 }
 
 fn peer_expected(peer: &str) -> String {
+    let peer = super::error::without_secret(peer);
     format!("n0-host:port;n1-host:port;n2-host:port, and `{peer}` is not of that form")
 }
 
@@ -441,6 +451,22 @@ mod tests {
         }
         round_trip::<BTreeSet<i32>>("105, 106");
         assert!(BTreeSet::<i32>::parse("all").is_err());
+    }
+
+    #[test]
+    fn the_servers_second_secret_is_read_and_refused_if_it_is_empty_or_misspelt() {
+        let read = |more| {
+            Option::<ServerCredentials>::parse(&format!(
+                r#"{{"accessKey":"u","secretKey":"one",{more}}}"#
+            ))
+        };
+        let both = read(r#""acceptedSecretKey":"two""#).unwrap();
+        assert_eq!(both.render(), r#"{"accessKey":"u","secretKey":"***"}"#);
+        assert_eq!(Vec::from_iter(both.unwrap().secrets().map(Secret::expose)), ["one", "two"]);
+        assert!(
+            read(r#""acceptedSecretKey":"""#).is_err()
+                && read(r#""acceptSecretKey":"two""#).is_err()
+        );
     }
 
     #[test]

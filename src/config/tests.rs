@@ -30,7 +30,7 @@ fn assert_same_values(printed: &str, original: &BrokerConfig) {
 }
 
 fn warnings(text: &str) -> Vec<Warning> {
-    interpret::<BrokerConfig>(text, &[], &Environment::fixed()).unwrap().1
+    interpret::<BrokerConfig>(text, &[], &Environment::fixed(), no_check).unwrap().1
 }
 
 #[test]
@@ -406,12 +406,41 @@ fn config_errors_and_warnings_do_not_leak_secrets() {
 }
 
 #[test]
+fn a_secret_in_a_mistyped_line_is_in_no_warning_and_no_error() {
+    for lines in [
+        r#"initAuthenticationUsr={"username":"u","password":"hidden #1"}"#,
+        r#"objectStoreSecret="hidden""#,
+        "objectStoreSecretKey＝hidden",
+        "objectStoreSecretKeyhidden",
+        "objectStoreSecretKey=\nhidden\nhidden",
+        "objectStoreSecretKey=\nhidden==",
+        "tlsKeyPassword=\nhidden words",
+        r#"initAuthenticationUser{"password"-"hidden"}"#,
+        r#"initAuthenticationUserFile={"username":"u","password":"hidden"}"#,
+        "tlsKeyPasswordFile=hidden",
+        "listenPort=1 tlsKeyPassword=hidden",
+        "traceOn=true\\\ntlsKeyPassword=hidden",
+        "dLegerPeers=n0-a:1;\\\nobjectStoreSecretKey=hidden",
+    ] {
+        let said = match interpret::<BrokerConfig>(lines, &[], &Environment::fixed(), start::check)
+        {
+            Ok((_, warnings)) => format!("{warnings:?}"),
+            Err(problem) => problem.to_string(),
+        };
+        assert!(!said.contains("hidden"), "{said}");
+    }
+    let by_line = Warning::Unknown { key: "in line 2".to_owned(), similar: None };
+    assert!(warnings("\nhidden").contains(&by_line));
+}
+
+#[test]
 fn unset_config_keys_take_their_defaults_from_the_environment() {
     let environment = Environment {
         host_name: "host".to_owned(),
         ip: "10.0.0.9".to_owned(),
         home: "/home/mq".into(),
         namesrv_addr: "ns1:9876;ns2:9876".to_owned(),
+        trusted_networks: String::new(),
     };
     let text = "dLegerGroup=g\ndLegerPeers=n3-10.0.0.9:40911\ndLegerSelfId=n3\n";
     let properties = Properties::parse(text).unwrap();
@@ -488,6 +517,13 @@ fn files_below(directory: &Path) -> Vec<std::path::PathBuf> {
     directories.iter().flat_map(|inner| files_below(inner)).chain(files).collect()
 }
 
+/// Returns the warnings of a server that starts with this file.
+fn started<C: ServerConfig>(file: &Properties, machine: &Environment) -> Vec<Warning> {
+    let (config, warnings) = C::with_warnings(file, machine).unwrap();
+    start::check(&config, file).unwrap();
+    warnings
+}
+
 #[test]
 fn every_sample_config_loads_without_warnings() {
     let mut brokers = 0;
@@ -505,14 +541,14 @@ fn every_sample_config_loads_without_warnings() {
             }
         }
         let found = if name.starts_with("namesrv") {
-            NamesrvConfig::with_warnings(&properties, &Environment::fixed()).unwrap().1
+            started::<NamesrvConfig>(&properties, &Environment::fixed())
         } else if ["broker-reference.conf", "proxy-reference.conf"].contains(&&*name) {
             assert_eq!(properties, Properties::default());
             continue;
         } else {
             brokers += 1;
             let machine = Environment { ip: "10.77.0.11".to_owned(), ..Environment::fixed() };
-            BrokerConfig::with_warnings(&properties, &machine).unwrap().1
+            started::<BrokerConfig>(&properties, &machine)
         };
         assert_eq!(found, [], "{}", path.display());
     }
@@ -526,7 +562,7 @@ fn the_cluster_sample_configs_do_not_conflict_and_spread_the_leaders() {
     for (node, peer) in files[0].values.dleger_peers.iter().enumerate() {
         let machine = Environment { ip: peer.host.clone(), ..Environment::fixed() };
         // This refuses members that share a port or a directory.
-        let brokers = directory::members_of(&files, &[], &machine).unwrap();
+        let brokers = directory::members_of(&files, &[], &machine, start::check).unwrap();
         assert_eq!(brokers.len(), files.len());
         for (_, config) in &brokers {
             assert_eq!(config.member_id(), format!("n{node}"));

@@ -149,9 +149,11 @@ macro_rules! settings_with_tls {
                 [Equal] tls_server_need_client_auth: $crate::ClientAuth = "tls.server.need.client.auth", "none",
                     "", Any,
                     "Whether clients need a certificate: none, optional or require. With optional, a client without a \
-                     certificate is accepted, but a certificate from an untrusted CA is rejected.";
+                     certificate is accepted, but a certificate from an untrusted CA is rejected. With require, the \
+                     file must set tls.server.mode, because only enforcing refuses clients without TLS.";
                 [Member] tls_server_trust_cert_path: std::path::PathBuf = "tls.server.trustCertPath", "", "", Any,
-                    "The CA certificates used to verify client certificates, in PEM.";
+                    "The CA certificates used to verify client certificates, in PEM. The file must then set \
+                     tls.server.need.client.auth.";
                 [Equal] tls_protocols: $crate::TlsProtocols = "tls.protocols", "TLSv1.2,TLSv1.3", "", Any,
                     "The versions of TLS that this server speaks.";
                 [Equal] tls_ciphers: String = "tls.ciphers", "", "", Any,
@@ -161,7 +163,8 @@ macro_rules! settings_with_tls {
                     "Whether this process connects to name servers and brokers with TLS. Default: true if \
                      tls.server.mode is enforcing. (RocketMQ's default is false.)";
                 [Member] tls_client_trust_cert_path: std::path::PathBuf = "tls.client.trustCertPath", "", "", Any,
-                    "The CA certificates used to verify name servers and brokers, in PEM.";
+                    "The CA certificates used to verify name servers and brokers, in PEM. While tls.server.mode is \
+                     permissive, the file must then set tls.enable.";
                 [Equal] tls_client_auth_server: Option<bool> = "tls.client.authServer", "", "", Any,
                     "Whether this process checks the certificates of name servers and brokers. Default: true if \
                      tls.client.trustCertPath is set. (RocketMQ's default is false.)";

@@ -1,10 +1,10 @@
 //! Invalid values that RocketMQ tolerates. raftmq coerces them in the same way.
 //!
 //! Each coerced value is reported to the operator, with its replacement. Coercion applies only to files: an invalid
-//! change at run time is rejected.
+//! change at run time is rejected. So is an invalid switch for access or TLS.
 
 use super::table::Allowed;
-use super::{KeySpec, Properties, Warning};
+use super::{KeySpec, Properties, Warning, switches};
 
 /// Keys whose out-of-range numbers are clamped.
 const CLAMPED_KEYS: &[&str] = &[
@@ -24,6 +24,7 @@ pub(super) fn coerce_like_rocketmq(
         let value = properties.get(key).unwrap_or_default().to_owned();
         if let Some(counts_as) = counts_as(spec, &value) {
             properties.set(key, &counts_as);
+            let value = super::error::without_secret(&value);
             warnings.push(Warning::CountsAs { key: key.to_owned(), value, counts_as });
         }
     }
@@ -32,7 +33,7 @@ pub(super) fn coerce_like_rocketmq(
 
 /// Returns the coerced value, or `None` if the value is used unchanged.
 fn counts_as(spec: &KeySpec, value: &str) -> Option<String> {
-    if value.is_empty() {
+    if value.is_empty() || switches::BOOLEANS.contains(&spec.key) {
         return None;
     }
     // Java takes every text other than `true` as false.

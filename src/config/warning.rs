@@ -3,7 +3,7 @@
 use tracing::{info, warn};
 
 use super::error::quote_or_comment_hint;
-use super::ignored::IgnoredKeys;
+use super::ignored::{self, IgnoredKeys};
 use super::{KeySpec, Properties};
 
 /// A configuration warning, logged at startup.
@@ -11,6 +11,7 @@ use super::{KeySpec, Properties};
 pub enum Warning {
     /// The key is unknown, most likely because of a typing error.
     Unknown {
+        /// Its name, or its line if it may be part of a secret.
         key: String,
         /// The most similar known key.
         similar: Option<&'static str>,
@@ -74,6 +75,10 @@ impl Warning {
         known: &'static [KeySpec],
         ignored: &'static [IgnoredKeys],
     ) -> Vec<Warning> {
+        let mention = |key: &str| match similar(key, known).is_some() || ignored::is_known(key) {
+            true => key.to_owned(),
+            false => properties.mention(key),
+        };
         let mut warnings = Vec::new();
         for (key, _) in properties.iter() {
             if known.iter().any(|spec| spec.names().any(|name| name == key)) {
@@ -84,11 +89,11 @@ impl Warning {
                 Some(IgnoredKeys { reason, missed, .. }) => {
                     Warning::NoEffect { key: key.to_owned(), reason, missed: *missed }
                 }
-                None => Warning::Unknown { key: key.to_owned(), similar: similar(key, known) },
+                None => Warning::Unknown { key: mention(key), similar: similar(key, known) },
             });
         }
         let duplicates = properties.duplicates().iter();
-        warnings.extend(duplicates.map(|key| Warning::Duplicate { key: key.clone() }));
+        warnings.extend(duplicates.map(|key| Warning::Duplicate { key: mention(key) }));
         warnings
     }
 

@@ -40,6 +40,21 @@ fn a_configuration_with_a_missing_or_contradictory_key_is_refused() {
 }
 
 #[test]
+fn no_kind_of_server_starts_with_a_file_that_protects_less_than_it_seems_to() {
+    let folder = tempfile::tempdir().unwrap();
+    let ports = HeldPorts::new(4);
+    let good = settings(&ports, folder.path(), "G", 0);
+    for server in ["broker", "namesrv", "proxy"] {
+        let text = format!("{good}\nnamesrvAddr=127.0.0.1:1\nauthenticationEnable=true\n");
+        refused(server, folder.path(), &text, "write authenticationEnabled");
+    }
+    for server in ["broker", "proxy"] {
+        let text = format!("{good}\nnamesrvAddr=127.0.0.1:1\nbindAddress=0.0.0.0\n");
+        refused(server, folder.path(), &text, "trustedNetworks is missing");
+    }
+}
+
+#[test]
 fn startup_fails_with_the_name_of_a_missing_config_file() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_raftmq"));

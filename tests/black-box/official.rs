@@ -172,7 +172,7 @@ fn run_suite(
     if tls.is_some() {
         let authority = Authority::new(certificates.path(), "authority");
         // The test's own requests are in plain text.
-        settings += "tls.server.mode=permissive\n";
+        settings += "tls.server.mode=permissive\ntls.server.need.client.auth=none\n";
         settings += &lines("tls.server", &authority.sign("server"), &authority);
     }
     let mut nodes = Nodes::start_with(&settings);

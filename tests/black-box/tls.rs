@@ -236,13 +236,27 @@ fn a_group_moves_from_plain_text_to_tls_member_by_member() {
 }
 
 #[test]
+fn without_a_named_ca_a_tool_verifies_against_the_systems_cas_unless_it_is_told_not_to() {
+    let directory = tempfile::tempdir().unwrap();
+    let pair = Pair::start(directory.path(), "tls.server.mode=enforcing\n");
+    let list = |flag| admin::run(&["clusterList", "-n", &pair.name_servers, flag]);
+    // The broker registers with a name server whose certificate is a generated one too.
+    poll::until("the broker is listed", LIMIT, || {
+        list("--tlsSkipVerify").printed.contains(&pair.broker_address.to_string()).then_some(())
+    });
+    let refused = list("--tls");
+    assert!(!refused.success() && refused.problem.contains("--tlsSkipVerify"), "{refused:?}");
+}
+
+#[test]
 fn an_official_java_client_sends_and_consumes_over_tls() {
     let home = prepared_java();
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let authority = Authority::new(directory, "authority");
     let server = authority.sign("server");
-    let tls = "tls.server.mode=enforcing\n".to_owned() + &lines("tls.server", &server, &authority);
+    let tls = "tls.server.mode=enforcing\ntls.server.need.client.auth=none\n".to_owned()
+        + &lines("tls.server", &server, &authority);
     let pair = Pair::start(directory, &tls);
     // The stock producer does not wait for a route, and a new group has none until it is bootstrapped.
     crate::support::process::await_full_members(&pair.broker, 1);

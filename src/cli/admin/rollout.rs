@@ -14,7 +14,7 @@ use raftmq_cli_common::progress;
 use raftmq_client::Admin;
 use raftmq_config::directory::{self, GroupFile};
 use raftmq_config::preflight::{Preflight, Profile};
-use raftmq_config::{BrokerConfig, Configuration as _, PeerAddress};
+use raftmq_config::{BrokerConfig, PeerAddress, ServerConfig as _};
 use raftmq_protocol::body::RaftStatus;
 use serde_json::json;
 use tokio::time::{Duration, sleep};
@@ -103,7 +103,7 @@ async fn bootstrapped_groups(admin: &Admin) -> Result<KnownGroups, AdminError> {
 /// Reads a file as its first member would.
 fn load(file: &GroupFile) -> Result<BrokerConfig, AdminError> {
     let first = file.values.dleger_peers.first().map(|it| ("dLegerSelfId", it.name.as_str()));
-    BrokerConfig::load(&file.path, first.as_slice())
+    BrokerConfig::load_to_start(Some(&file.path), first.as_slice())
         .map_err(|it| AdminError::Impossible(it.to_string()))
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use clap::Args;
 use raftmq_base::{open_files, output};
 use raftmq_broker::BrokerError;
-use raftmq_config::{self as config, BrokerConfig, ConfigError, Configuration as _};
+use raftmq_config::{
+    self as config, BrokerConfig, ConfigError, Configuration as _, ServerConfig as _,
+};
 use raftmq_daemon::logging::Logging;
 use raftmq_daemon::stop::StopRequest;
 use raftmq_daemon::watchdog;
@@ -138,15 +140,15 @@ fn load_brokers(arguments: &BrokerArgs) -> Result<Vec<(String, BrokerConfig)>, C
     let settings = arguments.settings.iter().map(|(key, value)| (&**key, &**value));
     let overrides = Vec::from_iter(settings.chain(addresses.map(|it| ("namesrvAddr", it))));
     if arguments.config.is_empty() {
-        let settings = BrokerConfig::without_file(&overrides)?;
+        let settings = BrokerConfig::load_to_start(None, &overrides)?;
         return Ok(vec![("command line".to_owned(), settings)]);
     }
     if let Some(directory) = arguments.directory() {
-        return config::directory::own_members(directory, &overrides);
+        return config::directory::members_to_start(directory, &overrides);
     }
     let mut brokers = Vec::with_capacity(arguments.config.len());
     for path in &arguments.config {
-        let settings = BrokerConfig::load(path, &overrides)?;
+        let settings = BrokerConfig::load_to_start(Some(path), &overrides)?;
         if !arguments.print && !arguments.print_important {
             announce(path);
         }

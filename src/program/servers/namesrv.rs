@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use raftmq_base::{open_files, output};
-use raftmq_config::{self as config, Configuration as _, NamesrvConfig};
+use raftmq_config::{self as config, NamesrvConfig, ServerConfig as _};
 use raftmq_daemon::logging::Logging;
 use raftmq_daemon::stop::StopRequest;
 use raftmq_namesrv::{NameServer, NamesrvError};
@@ -32,14 +32,11 @@ pub fn run(arguments: &NamesrvArgs, logging: &Logging) -> ExitCode {
     if arguments.print && arguments.config.is_none() {
         return print(config::reference("Every key of a name server", NamesrvConfig::KEYS));
     }
-    let loaded = match &arguments.config {
-        Some(path) => NamesrvConfig::load(path, &[]).inspect(|_| announce(path)),
-        None => NamesrvConfig::without_file(&[]),
-    };
-    let settings = match loaded {
+    let settings = match NamesrvConfig::load_to_start(arguments.config.as_deref(), &[]) {
         Ok(settings) => settings,
         Err(error) => return misconfigured(&error),
     };
+    arguments.config.as_deref().inspect(|path| announce(path));
     if arguments.print {
         return print(config::effective(&settings.effective(), false));
     }

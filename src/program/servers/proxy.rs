@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use raftmq_base::{open_files, output};
-use raftmq_config::{self as config, Configuration as _, ProxyConfig};
+use raftmq_config::{self as config, ProxyConfig, ServerConfig as _};
 use raftmq_daemon::logging::Logging;
 use raftmq_daemon::stop::StopRequest;
 use raftmq_grpc::{Proxy, ProxyError};
@@ -38,14 +38,11 @@ pub fn run(arguments: &ProxyArgs, logging: &Logging) -> ExitCode {
     let addresses = arguments.namesrv_addr.as_deref();
     let overrides: Vec<(&str, &str)> =
         addresses.map(|addresses| ("namesrvAddr", addresses)).into_iter().collect();
-    let loaded = match &arguments.config {
-        Some(path) => ProxyConfig::load(path, &overrides).inspect(|_| announce(path)),
-        None => ProxyConfig::without_file(&overrides),
-    };
-    let settings = match loaded {
+    let settings = match ProxyConfig::load_to_start(arguments.config.as_deref(), &overrides) {
         Ok(settings) => settings,
         Err(error) => return misconfigured(&error),
     };
+    arguments.config.as_deref().inspect(|path| announce(path));
     if arguments.print {
         return print(config::effective(&settings.effective(), false));
     }

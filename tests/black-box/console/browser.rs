@@ -112,7 +112,9 @@ fn the_embedded_web_console_supports_login_and_stops_when_its_broker_is_killed()
     let files = tempfile::tempdir().unwrap();
     let authority = Authority::new(files.path(), "authority");
     let tls = certificates::lines("tls.server", &authority.sign("server"), &authority);
-    let tls = format!("{tls}tls.enable=true\ntls.server.need.client.auth=require\n");
+    let tls = format!(
+        "{tls}tls.enable=true\ntls.server.mode=permissive\ntls.server.need.client.auth=require\n"
+    );
     // The port that the cluster holds for gRPC is not used otherwise.
     let mut cluster =
         Cluster::start_with(&format!("{}{tls}consolePort={GRPC_PORT}", accounts::SETTINGS));
