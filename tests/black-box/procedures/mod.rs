@@ -20,7 +20,7 @@ fn switch_accounts_on(site: &mut Site) {
         blocks("deploy/security.md", "Switching accounts on");
     site.round_of_name_servers(&credentials);
     site.round_of_brokers(&credentials);
-    site.run(&users);
+    site.run(&format!("echo SECRET | {users}"));
     site.change_clients("sign orders SECRET");
     site.variables = vec![("RAFTMQ_ACCESS_KEY", "admin"), ("RAFTMQ_SECRET_KEY", "ANOTHER-SECRET")];
     site.round_of_brokers(&at_brokers);
@@ -34,18 +34,20 @@ fn the_runbooks_for_enabling_authentication_and_rotating_secrets_work() {
     let mut site = Site::open(built());
     switch_accounts_on(&mut site);
 
-    let [second_user, old_user_goes] = blocks("deploy/security.md", "Replacing a user's secret");
-    site.run(&second_user);
-    site.change_clients("sign orders2 NEW-SECRET");
-    site.run(&old_user_goes);
-    site.finish("a user's secret");
+    let [keep, show, end] = blocks("deploy/security.md", "Replacing a user's password");
+    site.run(&format!("echo NEW-SECRET | {keep}"));
+    site.change_clients("sign orders NEW-SECRET");
+    assert!(site.run(&show).contains("old"));
+    site.run(&end);
+    let old =
+        "RAFTMQ_ACCESS_KEY=orders RAFTMQ_SECRET_KEY=SECRET raftmq admin topicRoute -t OrdersAnew";
+    assert!(site.try_run(old).1.contains("check signature failed"));
+    site.finish("a user's password");
 
-    let [helpers, credentials, helpers_go] =
-        blocks("deploy/security.md", "Replacing the servers' secret");
-    site.run(&helpers);
-    site.round_of_brokers(&credentials);
-    site.round_of_name_servers(&credentials);
-    site.run(&helpers_go);
+    for round in blocks::<3>("deploy/security.md", "Replacing the servers' secret") {
+        site.round_of_brokers(&round);
+        site.round_of_name_servers(&round);
+    }
     assert!(
         !site
             .try_run(
