@@ -58,8 +58,10 @@ impl Deployment {
         let directory = tempfile::tempdir().unwrap();
         let ports = HeldPorts::new(1 + 2 * machines * groups.len());
         let addresses = on_loopback(&ports);
+        // The changelog asks for this line before an upgrade from the last release, which ignores it.
+        let trusted = if program == built() { "" } else { "trustedNetworks=127.0.0.1\n" };
         let text = format!(
-            "listenPort={}\nkvConfigPath={}\n{name_server_lines}{}\n",
+            "listenPort={}\nkvConfigPath={}\n{trusted}{name_server_lines}{}\n",
             addresses[0].port(),
             directory.path().join("kvConfig.json").display(),
             shared_with_name_server(settings)
