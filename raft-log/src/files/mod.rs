@@ -83,7 +83,7 @@ impl FileKind {
 
 /// Whether a log makes files of this name. Its directory may be one that the operator uses for other files too.
 pub(crate) fn belongs_to_log(name: &str) -> bool {
-    const SMALL: [&str; 13] = [
+    const SMALL: [&str; 14] = [
         IDENTITY,
         HARD_STATE,
         RECOVERY_STATE,
@@ -97,6 +97,7 @@ pub(crate) fn belongs_to_log(name: &str) -> bool {
         FORMER_KEYS,
         DIRECTORIES,
         OWNER,
+        PROOFS,
     ];
     let stem = name.split('.').next().unwrap_or(name);
     SMALL.contains(&name.strip_suffix(TEMPORARY).unwrap_or(name))
