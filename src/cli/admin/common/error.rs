@@ -97,6 +97,10 @@ impl AdminError {
         let is_given =
             |address: &str| name_servers.split([';', ',']).any(|it| it.trim() == address);
         Some(match error {
+            // The server was reached, and the error says what to do about its certificate.
+            ClientError::Unreachable { reason, .. } if reason.contains("--tlsSkipVerify") => {
+                return None;
+            }
             ClientError::Unreachable { address, .. } if is_given(address) => format!(
                 "no server was reached at {address}. Name your name server with -n or NAMESRV_ADDR, or start a cluster \
                  with raftmq quickstart"
