@@ -255,7 +255,8 @@ mod tests {
             ("tls.client.trustCertPat=/a.crt", "tls.client.trustCertPath"),
         ] {
             assert_all_refuse(line, &format!("write {switch},"));
-            BrokerConfig::from_text(line).unwrap();
+            // Only the first line may begin with a byte order mark.
+            BrokerConfig::from_text(&format!("\n{line}")).unwrap();
         }
         let json = r#"{"namesrvAddr": "127.0.0.1:1", "authenticationEnable": true}"#;
         assert!(start::<ProxyConfig>(json).unwrap_err().contains(AUTHENTICATION));

@@ -109,7 +109,7 @@ fn a_member_keeps_the_name_in_its_store_and_exits_restartably_without_its_addres
         let [client, first, second] = ports.numbers()[..] else { unreachable!() };
         let text = format!(
             "dLegerGroup=G\ndLegerPeers=n0-{}:{first};n1-{}:{second}\nlistenPort={client}\n\
-             storePathRootDir={}\nmappedFileSizeCommitLog=1048576\n",
+             storePathRootDir={}\nmappedFileSizeCommitLog=1048576\ntrustedNetworks=127.0.0.1\n",
             hosts[0],
             hosts[1],
             store.display()
