@@ -18,6 +18,7 @@ use clap::Args;
 use raftmq_admin::console::{Console, ConsoleError};
 use raftmq_base::output;
 use raftmq_client::ClientError;
+use raftmq_config::Environment;
 use tokio::time::sleep;
 
 use crate::supervisor::interrupted;
@@ -41,7 +42,8 @@ pub struct QuickstartArgs {
     /// How many messages the demo sends.
     #[arg(long, default_value_t = 10_000, value_name = "COUNT")]
     messages: u32,
-    /// Listen on all interfaces, not only loopback. Anyone in RAFTMQ_TRUSTED_NETWORKS has full access; by default, anyone.
+    /// Listen on all interfaces, not only loopback. Anyone then has full access, unless
+    /// RAFTMQ_TRUSTED_NETWORKS is set.
     #[arg(long)]
     all_addresses: bool,
     /// Also serve MQTT, starting at the base port + 21.
@@ -101,7 +103,7 @@ async fn dispatch(arguments: &QuickstartArgs) -> Result<ExitCode, QuickstartErro
     let layout = |dir| {
         let layout =
             Layout::new(dir, arguments.base_port)?.with_gateways(arguments.mqtt, arguments.amqp);
-        let has_networks = std::env::var("RAFTMQ_TRUSTED_NETWORKS").is_ok_and(|it| !it.is_empty());
+        let has_networks = !Environment::of_process().trusted_networks.is_empty();
         layout
             .map(|it| if arguments.all_addresses { it.on_all_addresses(has_networks) } else { it })
     };

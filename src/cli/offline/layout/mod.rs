@@ -22,7 +22,9 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args};
 use raftmq_base::output;
 use raftmq_config::directory::{self, GroupFile};
-use raftmq_config::{ConfigError, Setting as _, replace_line_in_file, split_host_port};
+use raftmq_config::{
+    ConfigError, Environment, Setting as _, replace_line_in_file, split_host_port,
+};
 
 use self::machines::Machines;
 use crate::private_file::{self, KeepOwner};
@@ -121,8 +123,7 @@ fn check_admitted(files: &[GroupFile], planned: &[GroupFile]) -> Result<(), Erro
     if planned.is_empty() || all.len() == 1 {
         return Ok(());
     }
-    let of_environment = std::env::var("RAFTMQ_TRUSTED_NETWORKS").unwrap_or_default();
-    let of_environment = of_environment.parse().unwrap_or_default();
+    let of_environment = Environment::of_process().trusted_networks.parse().unwrap_or_default();
     for file in all.iter().filter(|it| !it.values.authentication_enabled) {
         let listed = &file.values.trusted_networks;
         let networks = if listed.is_empty() { &of_environment } else { listed };
