@@ -54,16 +54,17 @@ impl StockSite {
         StockSite { grpc_clients, proxies, site }
     }
 
-    /// Restarts every server with this version and with more lines in its file.
+    /// Restarts every server with this version and with more lines in its file. The proxies come first, because those
+    /// of release 0.1.2 check no signature while the only name server is away.
     fn round(&mut self, lines: &str) {
-        self.site.round_of_name_servers(lines);
-        self.site.round_of_brokers(lines);
         for (proxy, file) in self.proxies.iter_mut().zip(PROXY_FILES) {
             self.site.add(file, lines);
             proxy.terminate();
             assert!(proxy.wait().success(), "{}", proxy.tail());
             *proxy = start_proxy(&self.site, built(), file);
         }
+        self.site.round_of_name_servers(lines);
+        self.site.round_of_brokers(lines);
     }
 
     fn finish(mut self, procedure: &str) {
