@@ -7,14 +7,12 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use raftmq_base::member_name::MemberName;
+use raftmq_protocol::front_end::REFUSED_ADDRESSES;
 
 use super::facts::{BrokerReport, ClusterState};
 use super::finding::{Finding, error, information, warning};
 use super::group::Group;
 use super::text::{advice, what};
-
-/// The key under which brokers and name servers list the client addresses that they have refused lately.
-pub(super) const REFUSED_ADDRESSES: &str = "refusedAddresses";
 
 const DAY_MS: i64 = 86_400_000;
 /// How long before a certificate expires the warning starts. Leaves time for renewal.

@@ -6,9 +6,9 @@ use futures_util::future::join_all;
 use raftmq_base::clock;
 use raftmq_client::{Admin, Ask, BrokerAddress};
 use raftmq_protocol::code::{request, response};
+use raftmq_protocol::front_end::REFUSED_ADDRESSES;
 use tokio::time::{Duration, Instant};
 
-use super::access::REFUSED_ADDRESSES;
 use super::facts::{Broker, BrokerReport, ClusterState};
 use super::{address, gateways, messages};
 use crate::catalog::Catalog;
