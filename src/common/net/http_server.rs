@@ -66,8 +66,8 @@ pub async fn serve<Answer: Future<Output = io::Result<Response>>>(
     serve_with_strangers(listener, options, |_| true, respond).await
 }
 
-/// Like [`serve`], but clients that are not trusted have as many slots of their own, so that they cannot keep the others
-/// out. Their connections beyond the maximum are closed at once.
+/// Like [`serve`], but clients that are not trusted have as many slots of their own, so that they cannot keep the
+/// others out. Their connections beyond the maximum are closed at once.
 pub async fn serve_with_strangers<Answer: Future<Output = io::Result<Response>>>(
     listener: TcpListener,
     options: Options,
