@@ -179,16 +179,16 @@ impl Grpc {
     }
 }
 
-/// A browser at the console.
+/// A browser at the console. Each call has its own connection, because the console closes idle ones.
 pub struct Browser {
-    stream: BufReader<TcpStream>,
+    address: SocketAddr,
     token: String,
 }
 
 impl Browser {
     /// Tries to sign in.
     pub fn at(address: SocketAddr, signer: Signer<'_>) -> Browser {
-        let mut browser = Browser { stream: blocking(address), token: String::new() };
+        let mut browser = Browser { address, token: String::new() };
         let user = signer.0.map(|(user, secret)| json!({"accessKey": user, "secretKey": secret}));
         let (_, answer) = browser.call("sign-in", json!(user).to_string().as_bytes());
         let answer: Value = serde_json::from_slice(&answer).unwrap();
@@ -204,13 +204,13 @@ impl Browser {
             self.token,
             body.len()
         );
-        self.stream.get_mut().write_all(&[head.as_bytes(), body].concat()).unwrap();
-        let lines =
-            (&mut self.stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+        let mut stream = blocking(self.address);
+        stream.get_mut().write_all(&[head.as_bytes(), body].concat()).unwrap();
+        let lines = (&mut stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty());
         let lines = Vec::from_iter(lines);
         let length = lines.iter().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
         let mut answer = vec![0; length.parse().unwrap()];
-        self.stream.read_exact(&mut answer).unwrap();
+        stream.read_exact(&mut answer).unwrap();
         (lines[0][9..12].parse().unwrap(), answer)
     }
 }
