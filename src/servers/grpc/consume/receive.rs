@@ -23,7 +23,7 @@ use super::handle::{Handle, Popped};
 use super::renewal::{LEASE_MS, LeaseHolder};
 use super::settle::check_invisible_ms;
 use crate::FrontEnd;
-use crate::access::{CallSignature, ClientIdentity, is_denial};
+use crate::access::{CallSignature, ClientIdentity};
 use crate::call::Call;
 use crate::message::{self, Delivery};
 use crate::wire::{
@@ -186,26 +186,10 @@ impl FrontEnd {
         let checked = Arc::new(self.check_receive(call, request?).await?);
         // Run the pop in its own task, so that its messages can be released even if the client cancels the call.
         let (tell, mut popped) = oneshot::channel();
-        let (front_end, asked, caller) = (Arc::clone(self), Arc::clone(&checked), call.clone());
+        let (front_end, asked) = (Arc::clone(self), Arc::clone(&checked));
         self.finish_before_stop(async move {
             let outcome = front_end.pop(&asked).await;
-            // The broker checks the user's rights after the wait, but does not know the password that signed the call.
-            let denial = match &outcome {
-                Ok(parcels) if !parcels.is_empty() => {
-                    let permitted = front_end.may_consume(&caller, &asked.group, &asked.topic);
-                    permitted.await.err().filter(is_denial)
-                }
-                _ => None,
-            };
-            let undelivered = match denial {
-                Some(denial) => {
-                    // The call may have ended.
-                    let _ = tell.send(Err(denial));
-                    Some(outcome)
-                }
-                None => tell.send(outcome).err(),
-            };
-            if let Some(Ok(parcels)) = undelivered {
+            if let Err(Ok(parcels)) = tell.send(outcome) {
                 let handles =
                     parcels.into_iter().map(|parcel: PoppedMessage| parcel.handle).collect();
                 release(front_end, asked, handles).await;

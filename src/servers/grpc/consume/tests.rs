@@ -12,6 +12,7 @@ use raftmq_net::remoting::{
 };
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
+use raftmq_protocol::front_end::{USER, USER_SIGNATURE};
 use raftmq_protocol::group::SubscriptionGroupConfig;
 use raftmq_protocol::record::RecordParts;
 use raftmq_protocol::route::{BrokerData, TopicRouteData};
@@ -109,7 +110,7 @@ async fn start(checks_accounts: bool) -> (RemotingServer, mpsc::Receiver<Request
 }
 
 #[tokio::test]
-async fn a_waiting_receive_returns_no_message_once_its_password_is_replaced() {
+async fn a_waiting_receive_names_its_user_and_signature_and_passes_on_the_brokers_refusal() {
     let (_broker, mut requests, front_end) = start(true).await;
     let signed = "MQv2-HMAC-SHA1 Credential=ann, Signature=AB".parse().unwrap();
     let headers = http::HeaderMap::from_iter([(http::header::AUTHORIZATION, signed)]);
@@ -118,21 +119,17 @@ async fn a_waiting_receive_returns_no_message_once_its_password_is_replaced() {
     let long_polling_timeout = Some(wire::Duration::from_ms(20_000));
     let asked = ReceiveMessageRequest { long_polling_timeout, ..receive() };
     let receiving = tokio::spawn(front_end.receive_message(call, Ok(asked)));
-    let mut next = async |code| {
-        let asked = timeout(LIMIT, requests.recv()).await.unwrap().unwrap();
-        assert_eq!(asked.command.code, code);
-        asked.responder
-    };
-
-    next(request::CHECK_ACCESS).await.respond(RemotingCommand::response(response::SUCCESS));
-    let pop = next(request::POP_MESSAGE).await;
-    // The cached approval expires during the wait.
-    tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(5)).await;
-    tokio::time::resume();
-    pop.respond(popped(7));
-    next(request::CHECK_ACCESS).await.respond_error(response::NO_PERMISSION, "wrong signature");
-    next(request::CHANGE_MESSAGE_INVISIBLETIME).await.respond(popped(7));
+    let check = timeout(LIMIT, requests.recv()).await.unwrap().unwrap();
+    assert_eq!(check.command.code, request::CHECK_ACCESS);
+    check.responder.respond(RemotingCommand::response(response::SUCCESS));
+    // The front end repeats a refused pop a few times.
+    tokio::spawn(async move {
+        while let Some(pop) = requests.recv().await {
+            let fields = [USER, USER_SIGNATURE].map(|name| pop.command.ext_fields.get(name));
+            assert_eq!(fields, [Some("ann"), Some("AB")]);
+            pop.responder.respond_error(response::NO_PERMISSION, "wrong signature");
+        }
+    });
     let received: Vec<_> =
         receiving.await.unwrap().filter_map(async |it| it.content).collect().await;
     let [Received::Status(status), Received::DeliveryTimestamp(_)] = &received[..] else {
