@@ -233,6 +233,7 @@ async fn a_remembered_group_with_accounts_needs_credentials_and_guards_changes()
 async fn a_name_server_that_served_every_machine_starts_only_with_the_key_or_accounts() {
     let directory = tempfile::tempdir().unwrap();
     let upgraded = |lines: &str| remembering(&directory, "", lines);
+    assert!(NameServer::check(&upgraded("")).is_err());
     let error = NameServer::start(upgraded(""), None).await.err().unwrap();
     assert!(matches!(error, NamesrvError::NoTrustedNetworks { .. }) && error.exit_code() == 78);
     assert!(error.to_string().contains("applications"), "{error}");

@@ -106,6 +106,12 @@ impl NameServer {
         Self::listen(RealDisk::new(), config, config_file, None).await
     }
 
+    /// Checks a config against the remembered groups as [`NameServer::start`] does, and starts nothing.
+    pub fn check(config: &NamesrvConfig) -> Result<(), NamesrvError> {
+        let file = KnownGroups::path(config);
+        check_known_groups(config, &KnownGroups::load(&RealDisk::new(), &file), &file, false)
+    }
+
     /// Starts inside another program, on its disk.
     pub async fn start_hosted<D: Disk>(
         disk: D,
