@@ -352,8 +352,8 @@ impl FrontEnd {
             }
         }
         let (mut open, mut failure) = (None, None);
-        for broker in self.cluster.brokers().await? {
-            match self.cluster.ask_broker(&broker.address, ask).await {
+        for address in self.brokers_to_ask().await? {
+            match self.cluster.ask_broker(&address, ask).await {
                 Ok(answer) if answer.text(IS_OPEN).is_some() => open = Some(answer),
                 Ok(answer) if answer.code() == response::SERVICE_NOT_AVAILABLE => {
                     failure = Some(answer.refusal());
@@ -368,6 +368,21 @@ impl FrontEnd {
                 Err(failure.unwrap_or_else(|| ClientError::NoLeader("any broker".to_owned())))
             }
         }
+    }
+
+    /// Returns the brokers' addresses. While the name servers are away or have just started, those that they listed
+    /// last.
+    async fn brokers_to_ask(&self) -> Result<Vec<String>, ClientError> {
+        let listed = self.cluster.brokers().await;
+        let mut known = self.listed_brokers.lock();
+        match listed {
+            Ok(brokers) if !brokers.is_empty() => {
+                *known = brokers.into_iter().map(|it| it.address).collect();
+            }
+            Err(error) if known.is_empty() => return Err(error),
+            _ => {}
+        }
+        Ok(known.clone())
     }
 }
 

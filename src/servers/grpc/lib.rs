@@ -132,6 +132,8 @@ pub struct FrontEnd {
     #[cfg(not(madsim))]
     memory_budget: Arc<memory_budget::MemoryBudget>,
     approvals: access::ApprovalCache,
+    /// The brokers that a name server listed last, which check access while no name server answers.
+    listed_brokers: parking_lot::Mutex<Vec<String>>,
     open_groups: open_groups::OpenGroups,
     #[cfg(not(madsim))]
     limit_per_address: Arc<AddressLimit>,
@@ -173,6 +175,7 @@ impl FrontEnd {
             #[cfg(not(madsim))]
             memory_budget: Arc::default(),
             approvals: access::ApprovalCache::default(),
+            listed_brokers: parking_lot::Mutex::default(),
             open_groups: open_groups::OpenGroups::default(),
             #[cfg(not(madsim))]
             limit_per_address: AddressLimit::new(connections_per_address_max),
