@@ -62,7 +62,9 @@ fn main() -> ExitCode {
             drop_capabilities();
             tool.run(raftmq_admin::console::run)
         }
-        Command::Quickstart(tool) => tool.run(raftmq_harness::quickstart::run),
+        Command::Quickstart(tool) => {
+            tool.trusting_own_servers().run(raftmq_harness::quickstart::run)
+        }
         Command::Chaos(arguments) => raftmq_harness::chaos::run(*arguments),
         Command::Watchdog(arguments) => {
             watchdog::run(Duration::from_millis(arguments.limit_ms.get()))

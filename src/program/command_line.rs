@@ -97,6 +97,12 @@ pub struct Tool<A: Args> {
 }
 
 impl<A: Args> Tool<A> {
+    /// For a tool that connects only to servers that it has started, and whose certificates they generate themselves.
+    pub fn trusting_own_servers(mut self) -> Self {
+        self.tls.skips_verification |= self.tls.enable;
+        self
+    }
+
     pub fn run(self, run: impl FnOnce(A) -> ExitCode) -> ExitCode {
         match self.tls.apply() {
             Ok(()) => run(self.arguments),
