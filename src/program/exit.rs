@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use raftmq_base::output;
-use raftmq_config::ConfigError;
 
 pub const EXIT_USAGE: u8 = 64;
 pub const EXIT_CONFIGURATION: u8 = 78;
@@ -19,7 +18,7 @@ pub fn print(text: impl std::fmt::Display) -> ExitCode {
     }
 }
 
-pub fn misconfigured(error: &ConfigError) -> ExitCode {
+pub fn misconfigured(error: &impl std::error::Error) -> ExitCode {
     output::diagnostic(format_args!("raftmq: {error}"));
     ExitCode::from(EXIT_CONFIGURATION)
 }

@@ -38,6 +38,9 @@ pub fn run(arguments: &NamesrvArgs, logging: &Logging) -> ExitCode {
     };
     arguments.config.as_deref().inspect(|path| announce(path));
     if arguments.print {
+        if let Err(error) = NameServer::check(&settings) {
+            return misconfigured(&error);
+        }
         return print(config::effective(&settings.effective(), false));
     }
     let name = format!("namesrv-{:05}", settings.listen_port);
