@@ -18,7 +18,9 @@ use raftmq_net::access_question::{self, Questions};
 use raftmq_net::remoting::frame::{self, FrameLimits};
 use raftmq_net::remoting::{RemotingCommand, signature};
 use raftmq_protocol::code::response;
-use raftmq_protocol::front_end::{ACCOUNTS_ELSEWHERE, IS_OPEN, USER, USER_ADDRESS};
+use raftmq_protocol::front_end::{
+    ACCOUNTS_ELSEWHERE, CLIENT_ADDRESS, GRPC_METHOD, IS_OPEN, USER, USER_ADDRESS,
+};
 use raftmq_protocol::requests::{self, Handler, Purpose};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
@@ -165,7 +167,7 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
     let fields = &question.ext_fields;
     let from: IpAddr = fields.require("address")?.parse().map_err(|_| unreadable("address"))?;
     let checked = checked(question)?;
-    let with_port = fields.get("clientAddress").and_then(|it| it.parse::<SocketAddr>().ok());
+    let with_port = fields.get(CLIENT_ADDRESS).and_then(|it| it.parse::<SocketAddr>().ok());
     let from = SocketAddr::new(from, with_port.map_or(0, |it| it.port()));
     let judged = match fields.get("signedText") {
         None => {
@@ -189,7 +191,7 @@ fn check(access: &AccessControl, question: &RemotingCommand) -> Outcome {
             let attempt = Attempt {
                 user: fields.get("user").unwrap_or_default(),
                 from: from.ip(),
-                request: fields.get("grpcMethod").unwrap_or("gRPC"),
+                request: fields.get(GRPC_METHOD).unwrap_or("gRPC"),
             };
             authorize_grpc_call(
                 access,

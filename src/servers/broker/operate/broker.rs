@@ -10,6 +10,7 @@ use raftmq_protocol::attributes::{Attributes, OF_TOPICS};
 use raftmq_protocol::body::{KvTable, RaftPeer, RaftStatus, SecretMatch};
 use raftmq_protocol::credentials::{Secret, ServerCredentials};
 use raftmq_protocol::fastjson::JsonBody;
+use raftmq_protocol::front_end::REFUSED_ADDRESSES;
 use raftmq_protocol::group_address::ADDRESS;
 use raftmq_protocol::names;
 use raftmq_protocol::retention::{CLEANUP_POLICY, RESERVE_TIME};
@@ -385,7 +386,7 @@ fn traffic_stats(parts: &Parts, put: Put<'_>) {
     let ago = admission.last_refused().map_or_else(String::new, |ago| ago.as_secs().to_string());
     put("clientsRefusedSecondsAgo", ago);
     let refused = parts.trusted_networks.refused_lately();
-    put("refusedAddresses", Vec::from_iter(refused.iter().map(ToString::to_string)).join(","));
+    put(REFUSED_ADDRESSES, Vec::from_iter(refused.iter().map(ToString::to_string)).join(","));
     put("openFilesLimit", files.limit().to_string());
     put("groupsThatDisagree", parts.clients.manager.groups_that_disagree().join(","));
     put("forwardedTotal", stats.forwarded.totals().messages.to_string());
