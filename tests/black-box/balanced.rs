@@ -13,8 +13,8 @@ use crate::support::poll;
 use crate::support::wire::{Answer, Wire};
 
 /// No test connects to the address.
-const BALANCED: &str =
-    "groupAddress=mq.invalid:10911\ngroupAddressOnly=true\ngroupAddressCheckEnable=false\n";
+const BALANCED: &str = "groupAddress=mq.invalid:10911\ngroupAddressOnly=true\ngroupAddressCheckEnable=false\n\
+     trustedNetworks=192.0.2.0/24\n";
 const LIMIT: Duration = Duration::from_secs(60);
 const NOT_AVAILABLE: i32 = 14;
 const IDS_CHANGED: i32 = 40;
@@ -190,7 +190,8 @@ fn serves(address: SocketAddr, header: &str, opening: &[u8]) -> Option<Link<u8>>
 fn every_port_uses_the_proxy_protocol_client_address_from_a_trusted_balancer() {
     const CONNECTIONS_MAX: usize = 20;
     let (cluster, [leader, follower, _]) = start(&format!(
-        "{GATEWAYS}grpcServerPort={GRPC_PORT}\nproxyProtocolAddresses=127.0.0.1\nclientConnectionsMax={CONNECTIONS_MAX}"
+        "{GATEWAYS}grpcServerPort={GRPC_PORT}\nproxyProtocolAddresses=127.0.0.1\n\
+         clientConnectionsMax={CONNECTIONS_MAX}\ntrustedNetworks=192.0.2.0/24"
     ));
     let mut stream = TcpStream::connect(cluster.address(follower)).unwrap();
     stream.write_all(header("192.0.2.7").as_bytes()).unwrap();
@@ -213,5 +214,16 @@ fn every_port_uses_the_proxy_protocol_client_address_from_a_trusted_balancer() {
         let _open = Vec::from_iter((0..CONNECTIONS_MAX).map(served));
         assert!(from("192.0.2.8", CONNECTIONS_MAX).is_none(), "{address}");
         assert!(from("192.0.2.9", CONNECTIONS_MAX).is_some(), "{address}");
+    }
+
+    // The balancer's own address is trusted, and the follower is trusted by the leader. Neither helps this client.
+    let (stranger, line) = (header("203.0.113.7"), "trustedNetworks=203.0.113.7");
+    for (address, opening) in [
+        (cluster.address(follower), openings[0].1(0)),
+        (cluster.mqtt_addresses()[follower], b"\x10\x0d\0\x04MQTT\x05\x02\0\0\0\0\0".to_vec()),
+        (cluster.amqp_addresses()[follower], openings[3].1(0)),
+    ] {
+        let answer = Vec::from_iter(serves(address, &stranger, &opening).unwrap());
+        assert!(String::from_utf8_lossy(&answer).contains(line), "{address}");
     }
 }
