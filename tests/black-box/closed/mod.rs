@@ -8,10 +8,11 @@ mod probes;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::SocketAddr;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 
-use self::machines::{CLIENT, Machine, in_namespaces};
+use self::machines::{CLIENT, Machine, SERVER, in_namespaces};
 use self::probes::{GroupNames, Verdict};
 use crate::support::cluster::BOOT_LIMIT;
 use crate::support::disk::ROOMY_DISK;
@@ -25,7 +26,10 @@ const ALL_PORTS: &str = "brokerName=a\ndLegerGroup=a\ndLegerSelfId=n0\ndLegerPee
 /// A broker without accounts behind a proxy or a console.
 const BACK_END: &str = "bindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\ngrpcServerPort=0\nnamesrvListenPort=9876\n\
     brokerName=a\ndLegerGroup=a\ndLegerSelfId=n0\ndLegerPeers=n0-127.0.0.1:40911\n";
-const SECRET: &str = "innerClientAuthenticationCredentials={\"accessKey\":\"cluster\",\"secretKey\":\"a-long-secret\"}\n";
+const SECRET: &str = "innerClientAuthenticationCredentials=\
+    {\"accessKey\":\"cluster\",\"secretKey\":\"a-long-secret\"}\n";
+const FIRST_USER: &str =
+    "initAuthenticationUser={\"username\":\"admin\",\"password\":\"another-secret\"}\n";
 /// The exit code for a file that a server refuses.
 const BAD_CONFIG: i32 = 78;
 
@@ -36,7 +40,7 @@ fn switches() -> Vec<String> {
         "authorizationEnabled=true\n".into(),
         "aclEnable=true\n".into(),
         SECRET.into(),
-        "initAuthenticationUser={\"username\":\"admin\",\"password\":\"another-secret\"}\n".into(),
+        FIRST_USER.into(),
         format!("{SECRET}authenticationEnabled=true\n"),
         format!("{SECRET}authenticationEnabled=true\nauthorizationEnabled=false\n"),
         format!("{SECRET}authenticationEnabled=true\nauthorizationEnabled=true\n"),
@@ -147,13 +151,14 @@ impl Server {
         self.verdicts(machine).into_iter().map(refusal).collect()
     }
 
-    /// Asserts that each port refuses the client with the line to add, and that the log has it too.
-    fn assert_names_the_line(&self, machine: &Machine) {
-        let line = format!("trustedNetworks={CLIENT}");
-        for (port, text) in self.assert_closed(machine) {
+    /// Asserts that each refusal and the log have the line to add. Returns the number of refusals.
+    fn assert_names_the_line(&self, machine: &Machine) -> usize {
+        let (line, refusals) = (format!("trustedNetworks={CLIENT}"), self.assert_closed(machine));
+        for (port, text) in &refusals {
             assert!(text.contains(&line), "{port} answers {text:?}: {}", self.what);
         }
         poll::until("the refusal is logged", BOOT_LIMIT, || self.process.said(&line).then_some(()));
+        refusals.len()
     }
 
     /// Asserts that every port serves the client, and returns their protocols.
@@ -168,7 +173,7 @@ impl Server {
 
 fn group_names(machine: &Machine, home: &Path, mut arguments: Vec<&str>) -> GroupNames {
     // Without any setting, the program would print the reference.
-    arguments.extend(["-p", "listenPort=10911"]);
+    arguments.extend(["-p", "fileReservedTime=72"]);
     let printed = machine.raftmq(home, &arguments).output().unwrap().stdout;
     let printed = String::from_utf8(printed).unwrap();
     let value = |key: &str| {
@@ -204,7 +209,8 @@ fn every_port_names_the_line_to_add_and_serves_the_client_once_it_is_there() {
         let line = format!("trustedNetworks={CLIENT}\n");
 
         let broker = start("broker", ALL_PORTS);
-        broker.assert_names_the_line(machine);
+        let refusals = broker.assert_names_the_line(machine);
+        assert_eq!(refusals, machine.ports().len() + 6, "six ports refuse over TLS too");
         let mut doctor =
             machine.raftmq(&machine.home(), &["admin", "doctor", "-n", "127.0.0.1:9876"]);
         let findings = String::from_utf8(doctor.output().unwrap().stdout).unwrap();
@@ -226,6 +232,29 @@ fn every_port_names_the_line_to_add_and_serves_the_client_once_it_is_there() {
         start("proxy", &line).assert_open(machine);
         Server::console(machine, &[]).assert_names_the_line(machine);
         Server::console(machine, &["--trustedNetworks", CLIENT]).assert_open(machine);
+    });
+}
+
+#[test]
+fn with_accounts_the_console_serves_a_user_from_any_address() {
+    in_namespaces(|machine| {
+        let accounts = "authenticationEnabled=true\nauthorizationEnabled=true\n";
+        let text = format!("{ALL_PORTS}{SECRET}{FIRST_USER}{accounts}");
+        let broker = Server::start(machine, "broker", Some(&text)).unwrap();
+        let sign_in = |body: &str| {
+            let (mut stream, mut answer) =
+                (TcpStream::connect((SERVER, 8443)).unwrap(), String::new());
+            stream.write_all(probes::http_request("POST /api/sign-in", body).as_bytes()).unwrap();
+            stream.read_to_string(&mut answer).unwrap();
+            answer
+        };
+        poll::until("the user signs in", BOOT_LIMIT, || {
+            let answer = sign_in(r#"{"accessKey":"admin","secretKey":"another-secret"}"#);
+            answer.starts_with("HTTP/1.1 200").then_some(())
+        });
+        let answer = sign_in("null");
+        assert!(answer.starts_with("HTTP/1.1 401"), "the page shows its form: {answer}");
+        broker.assert_closed(machine);
     });
 }
 

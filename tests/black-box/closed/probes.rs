@@ -15,6 +15,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
@@ -65,6 +66,14 @@ struct Port {
     is_tls: bool,
 }
 
+pub fn http_request(line: &str, body: &str) -> String {
+    format!(
+        "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
 fn refused(answer: &[u8]) -> Verdict {
     Verdict::Refused(String::from_utf8_lossy(answer).into_owned())
 }
@@ -96,7 +105,8 @@ impl Port {
         if !self.is_tls {
             return Some(stream);
         }
-        let verifier = ClientConfig::builder().dangerous();
+        let builder = ClientConfig::builder_with_provider(Arc::new(provider()));
+        let verifier = builder.with_safe_default_protocol_versions().unwrap().dangerous();
         let config = verifier.with_custom_certificate_verifier(Arc::new(AnyServer));
         let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
         let mut secured = connector.connect(self.address.ip().into(), stream).await.ok()?;
@@ -145,7 +155,7 @@ impl Port {
         let channel = channel::Channel::over(self.connect().await?).await?;
         let address = Proto::new().with_text(1, "10.77.0.10").with_number(2, 8081);
         let endpoints = Proto::new().with_number(1, 1).with(2, address);
-        let query = Proto::new().with(1, Proto::named("TBW102")).with(2, endpoints);
+        let query = Proto::new().with(1, Proto::named("Orders")).with(2, endpoints);
         let metadata = [("x-mq-client-id", "stranger".to_owned())];
         let mut call = channel.open("QueryRoute", &metadata, &query.0, false).await?;
         call.read(|_| false).await?;
@@ -208,13 +218,8 @@ impl Port {
             ("POST /api/sign-in", "null"),
             ("POST /api/sign-in", r#"{"accessKey":"anybody","secretKey":"anything"}"#),
         ] {
-            let (length, mut answer) = (body.len(), Vec::new());
-            let request = format!(
-                "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json\r\n\
-                 Content-Length: {length}\r\n\r\n{body}"
-            );
-            let mut stream = self.connect().await?;
-            stream.write_all(request.as_bytes()).await.ok()?;
+            let (mut stream, mut answer) = (self.connect().await?, Vec::new());
+            stream.write_all(http_request(line, body).as_bytes()).await.ok()?;
             stream.read_to_end(&mut answer).await.ok()?;
             match answer.strip_prefix(b"HTTP/1.1 ")?.get(..3)? {
                 b"200" => return Some(Verdict::Served("HTTP")),
@@ -243,6 +248,11 @@ impl Port {
         };
         ask(&mut self.connect().await?, &frame, judge).await
     }
+}
+
+#[allow(deprecated, reason = "the servers use this provider too")]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 /// The servers generate their certificates, so the client cannot verify them.
@@ -280,6 +290,6 @@ impl ServerCertVerifier for AnyServer {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        vec![SignatureScheme::ECDSA_NISTP256_SHA256, SignatureScheme::ED25519]
+        provider().signature_verification_algorithms.supported_schemes()
     }
 }
