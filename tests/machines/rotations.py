@@ -1,4 +1,8 @@
-"""Replaces the servers' secret and a user's password at a secured site, under stock clients. No send may fail."""
+"""Replaces the servers' secret and a user's password at a secured site, under stock clients.
+
+No send may fail, with one exception that every restart of a leader has: the group's address moves, and resets its
+connections. A client that does not retry then fails one send.
+"""
 
 import json
 import os
@@ -10,7 +14,7 @@ from collections import Counter
 from pathlib import Path
 
 from faults import ended
-from flows import GRPC, JAVA_5, JAVA_5_ORDERED, KEYS, Flow
+from flows import AMQP, GRPC, JAVA_4_ORDERED, JAVA_5, JAVA_5_ORDERED, KEYS, Flow
 from network import GATEWAY, GRPC_PORT, HELD_ADDRESS, NAME_SERVER_PORT, at_all_members, execute
 from plans import Plan
 from servers import APPLICATION, Servers
@@ -20,13 +24,15 @@ from waiting import PATIENCE_S, SiteError, require, within
 
 # The flows of the clients that have the new password.
 RENEWED = [Flow(f"{it.topic}-renewed", it.title, it.ordered) for it in (JAVA_5, JAVA_5_ORDERED, GRPC)]
+WITHOUT_RETRY = [it.topic for it in (JAVA_5_ORDERED, JAVA_4_ORDERED, AMQP)]
+ROUNDS = 3
 
 
 def play(plan: Plan, scratch: Path) -> bool:
     site = Site(plan, scratch)
     began = time.time()
     replace_secret(site.servers, scratch / "etc/cluster.json")
-    passed = report("the servers' secret", site.clients, began)
+    passed = report("the servers' secret", site.clients, began, leader_restarts=ROUNDS)
 
     began, (user, former), password = time.time(), APPLICATION, secrets.token_hex()
     site.servers.admin(f"updateUser -c RaftCluster -u {user} --keepOldPassword 24h", text=password)
@@ -46,7 +52,8 @@ def replace_secret(servers: Servers, file: Path) -> None:
     old = account["password"]
     for change in ({"acceptedSecretKey": new}, {"password": new, "acceptedSecretKey": old}, {"password": new}):
         file.write_text(json.dumps(account | change))
-        for machine in servers.machines:
+        leader = servers.leader()
+        for machine in [*servers.others(leader), leader]:
             servers.admin(f"waitUntilStoppable -g broker-a -m {machine.name}")
             with ended(servers, machine, signal.SIGTERM):
                 announce(f"restarting {machine.name} with a new {' and '.join(change)}")
@@ -75,7 +82,7 @@ def is_valid(servers: Servers, user: str, password: str) -> bool:
     return True
 
 
-def report(title: str, clients: Clients, began: float) -> bool:
+def report(title: str, clients: Clients, began: float, leader_restarts: int = 0) -> bool:
     done = time.time()
     require("all clients go on", lambda: clients.steady_since(done))
     end = time.time()
@@ -85,6 +92,6 @@ def report(title: str, clients: Clients, began: float) -> bool:
         figures, lost = history.figures(began, end, Counter()), len(history.undelivered(began, end))
         sent = len(history.acknowledged_between(began, end))
         lines.append(f"{topic:24}{sent:12}{figures.failed:8}{lost:6}{figures.send_pause_s:22.1f} s")
-        passed &= not figures.failed and not lost
+        passed &= figures.failed <= (leader_restarts if topic in WITHOUT_RETRY else 0) and not lost
     sys.stderr.write("\n".join([*lines, "", ""]))
     return passed
