@@ -29,7 +29,8 @@ async fn hosts(channel: &Channel, host: &str) -> [Vec<String>; 2] {
 #[test]
 fn a_balancers_clients_get_the_other_members_endpoints_until_a_member_begins_to_stop() {
     let mut cluster = Cluster::start_with(&format!(
-        "grpcServerPort={GRPC_PORT}\ngrpcInternalHosts=short; group\ndrainTimeoutMs=3600000"
+        "grpcServerPort={GRPC_PORT}\ngrpcInternalHosts=short; group\ndrainTimeoutMs=3600000\n\
+         trustedNetworks=127.0.0.1"
     ));
     cluster.kill_all();
     let host = |member: usize| format!("127.0.0.{}", member + 1);
