@@ -30,7 +30,16 @@ fn credentials() -> Option<Credentials> {
 
 /// Creates a low-level client for individual requests.
 pub fn remoting() -> RemotingClient {
-    let security = Security { credentials: credentials().map(Arc::new), tls: None };
+    remoting_with(credentials())
+}
+
+/// Like [`remoting`], but signs as the servers do. A name server checks that signature without a broker.
+pub fn remoting_as_server() -> RemotingClient {
+    remoting_with(SIGNS.get().then(|| Credentials::new(INNER_USER, SECRET)))
+}
+
+fn remoting_with(credentials: Option<Credentials>) -> RemotingClient {
+    let security = Security { credentials: credentials.map(Arc::new), tls: None };
     RemotingClient::secured(Default::default(), security, None)
 }
 

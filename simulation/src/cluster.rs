@@ -32,7 +32,10 @@ use tokio::time::{sleep, timeout};
 
 pub use self::feature_settings::{AMQP_PORT, ARCHIVED_HOURS, DRAIN_MS, MQTT_PORT, TIERED_HOURS};
 use self::processes::{start_member, start_name_server};
-pub use self::settings::{PeerConfig, ROUTE_SETTLE_MS, broker_settings, first_configs};
+pub use self::settings::{
+    PeerConfig, ROUTE_SETTLE_MS, broker_settings, first_configs, name_server_access,
+    trusted_networks,
+};
 use crate::coverage::Work;
 use crate::faults::Flips;
 use crate::features::Feature;

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use raftmq_state_machine::state::LEVEL_FLOOR;
+
 use crate::dice::Dice;
 use crate::faults::Kind;
 use crate::parameters::Parameters;
@@ -77,6 +79,10 @@ features! {
     Disks = "disks", Drawn(3);
     /// All clients authenticate, and users are created and deleted.
     Accounts = "accounts", Drawn(3);
+    /// A user's password is rotated, and the servers are in the second round of a rotation of their secret.
+    Rotation = "rotation", Needs(2, |it| it.has(Accounts));
+    /// A machine outside the trusted networks sends requests, and poses as a member.
+    Stranger = "stranger", Drawn(3);
     Aliases = "aliases", Needs(2, |it| !it.has(GroupAddress));
     /// A member that is shutting down keeps serving its clients for a while.
     Drain = "drain", Needs(2, |it| it.faults.contains(&Kind::Stop));
@@ -85,6 +91,8 @@ features! {
     DifferingFiles = "differing-files", Drawn(3);
     /// An operator changes settings of the running group.
     GroupSettings = "group-settings", Drawn(3);
+    /// The groups start at the last release's feature level, and raise it during the faults.
+    RaisedLevel = "raised-level", Drawn(4);
     /// An operator retires the first broker group, and later undoes the retirement.
     Retirement = "retirement", Drawn(3);
     /// An operator adds the shared topics to the last broker group.
@@ -231,7 +239,7 @@ impl Parameters {
 
     /// Enables each wanted feature whose condition the run meets.
     pub fn with(mut self, wanted: &Features) -> Parameters {
-        use raftmq_base::hooks::threshold::Threshold::HourMs;
+        use raftmq_base::hooks::threshold::Threshold::{BootstrapLevel, HourMs};
         for feature in &wanted.0 {
             if matches!(feature.switch(), Switch::Needs(_, is_met) if !is_met(&self)) {
                 continue;
@@ -240,6 +248,9 @@ impl Parameters {
             self.retention |= matches!(feature, Feature::Turnover | Feature::Tiers);
             match feature {
                 Feature::Turnover => self.thresholds.push((HourMs, HOUR_MS)),
+                Feature::RaisedLevel => {
+                    self.thresholds.push((BootstrapLevel, LEVEL_FLOOR as usize))
+                }
                 Feature::Restore => self.epilogue = Some(Kind::Restore),
                 Feature::LostSite => self.epilogue = Some(Kind::Recovery),
                 Feature::Cleanup => self.epilogue = Some(Kind::Cleanup),

@@ -243,6 +243,7 @@ impl Value for Threshold {
             Self::ListedClients,
             Self::TailBytes,
             Self::HourMs,
+            Self::BootstrapLevel,
         ];
         all.into_iter().find(|threshold| threshold.write() == text)
     }

@@ -44,6 +44,22 @@ const TUNING: &[(&str, &[&str])] = &[
     ("groupAddressCheckEnable", &["false"]),
 ];
 
+/// Returns the line with the servers' credentials for a machine. In a rotation, the seed decides which machines sign
+/// with the new secret already.
+pub(super) fn servers_secret(parameters: &Parameters, number: usize) -> String {
+    let (mut signing, mut accepted) = (SECRET, "new-secret");
+    let mut second = String::new();
+    if parameters.has(Feature::Rotation) {
+        if Dice::of(parameters.seed, &format!("secret of n{number}")).one_in(2) {
+            (signing, accepted) = (accepted, signing);
+        }
+        second = format!(r#","acceptedSecretKey":"{accepted}""#);
+    }
+    format!(
+        r#"innerClientAuthenticationCredentials={{"accessKey":"{INNER_USER}","secretKey":"{signing}"{second}}}"#
+    )
+}
+
 /// Returns the configuration lines for a machine's member of a group.
 pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> String {
     let differs = parameters.has(Feature::DifferingFiles);
@@ -77,8 +93,8 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
             }
             Feature::Accounts => format!(
                 "authenticationEnabled=true\nauthorizationEnabled=true\n\
-                 initAuthenticationUser={{\"username\":\"{USER}\",\"password\":\"{SECRET}\"}}\n\
-                 innerClientAuthenticationCredentials={{\"accessKey\":\"{INNER_USER}\",\"secretKey\":\"{SECRET}\"}}"
+                 initAuthenticationUser={{\"username\":\"{USER}\",\"password\":\"{SECRET}\"}}\n{}",
+                servers_secret(parameters, number)
             ),
             Feature::Aliases if !is_forgotten => "routeAliasEnable=true".to_owned(),
             Feature::Drain | Feature::Retirement => format!("drainTimeoutMs={DRAIN_MS}"),
@@ -86,6 +102,7 @@ pub(super) fn lines(parameters: &Parameters, group: usize, number: usize) -> Str
                 let keys = dice.some(TUNING).into_iter();
                 keys.map(|(key, values)| format!("{key}={}\n", dice.pick(values))).collect()
             }
+            Feature::RaisedLevel => "featureLevelRaiseAfterMs=3000".to_owned(),
             Feature::Balance => "leaderBalanceEnable=true".to_owned(),
             Feature::Compaction => "compactionDeletionReservedMs=5000".to_owned(),
             Feature::Mqtt if group == 0 => format!("mqttPort={MQTT_PORT}"),

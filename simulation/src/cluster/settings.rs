@@ -1,10 +1,13 @@
 //! The configurations of the simulated name server and members.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use raftmq_config::{BrokerConfig, ConfigError, Configuration};
+use raftmq_net::trusted_networks::TrustedNetworks;
 
 use super::{CLIENT_PORT, CLUSTER, GROUPS, NAME_SERVER, member_ip, peer, port};
+use crate::clients::INNER_USER;
 use crate::features::Feature;
 use crate::parameters::Parameters;
 
@@ -12,6 +15,8 @@ use crate::parameters::Parameters;
 const LOCK_RETURN_MS: u64 = 33_000;
 /// `routeSettleMillis`.
 pub const ROUTE_SETTLE_MS: u64 = 1_200;
+/// `trustedNetworks`: all machines but the stranger's.
+const TRUSTED_NETWORKS: &str = "10.0.0.0/16";
 /// The deduplication window, longer than any injected wall clock jump.
 const DEDUP_WINDOW_MS: i64 = 2_592_000_000;
 
@@ -26,11 +31,25 @@ fn with_memory(mut config: BrokerConfig, parameters: &Parameters) -> BrokerConfi
 pub(super) fn name_server_settings(parameters: &Parameters) -> String {
     format!(
         "kvConfigPath=/namesrv/kvConfig.json\nlistenPort=9876\nrouteGraceMillis=3000\nrouteSettleMillis={ROUTE_SETTLE_MS}\n\
-         brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\norderMessageEnable={}\n",
+         brokerExpiredTimeoutMillis={}\nscanNotActiveBrokerInterval={}\norderMessageEnable={}\n{}",
         parameters.broker_expiry_ms,
         parameters.register_period_ms / 2,
         parameters.has(Feature::ClusterOperator),
+        name_server_access(parameters),
     )
+}
+
+/// The networks that a proxy serves without an account.
+pub fn trusted_networks() -> Arc<TrustedNetworks> {
+    TrustedNetworks::new(TRUSTED_NETWORKS.parse().expect("a network"))
+}
+
+/// The access settings of every name server. It signs as the first machine does.
+pub fn name_server_access(parameters: &Parameters) -> String {
+    let has_accounts =
+        parameters.has(Feature::Accounts) || parameters.more_settings.contains(INNER_USER);
+    let secret = has_accounts.then(|| super::feature_settings::servers_secret(parameters, 0));
+    format!("trustedNetworks={TRUSTED_NETWORKS}\n{}\n", secret.unwrap_or_default())
 }
 
 /// The membership settings in a machine's configuration files.
@@ -98,7 +117,7 @@ pub fn broker_settings(
     let flush =
         if parameters.flush_async { "flushDiskType=ASYNC_FLUSH\nraftDoubtWaitMs=0\n" } else { "" };
     format!(
-        "{retention}{flush}{preferred}{light_queues}cleanResourceInterval=500\n\
+        "{retention}{flush}{preferred}{light_queues}cleanResourceInterval=500\ntrustedNetworks={TRUSTED_NETWORKS}\n\
          brokerClusterName={CLUSTER}\nbrokerName={name}\ndLegerGroup={name}\n\
          dLegerSelfId=n{number}\ndLegerPeers={}\nbrokerIP1={}\nlistenPort={client_port}\n\
          namesrvAddr={NAME_SERVER}\nregisterNameServerPeriod={}\n\

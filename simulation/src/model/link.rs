@@ -52,8 +52,13 @@ impl Link {
         let mut fronts = Vec::new();
         for name in FRONT_ENDS {
             let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], name.to_owned());
-            let options =
-                Options { name_servers, instance, body_bytes_max: 4 << 10, connections_max: 1 };
+            let options = Options {
+                name_servers,
+                instance,
+                body_bytes_max: 4 << 10,
+                connections_max: 1,
+                trusted: crate::cluster::trusted_networks(),
+            };
             let front = FrontEnd::start(options, None, Default::default(), 0).await;
             fronts.push((name, front.expect("it has a name server")));
         }

@@ -48,7 +48,6 @@ const NOT_DRAWN: &[(&str, &str)] = &[
     ("the devices speak MQTT 5, without TLS", "mqttSessionExpiry gatewayCertificateIdentity"),
     ("it only tells clients to write no traces", "traceOn"),
     ("no operator of a run drains a disk", "readOnlyCommitLogStorePaths"),
-    ("no feature level is above the floor yet", "featureLevelRaiseAfterMs"),
 ];
 
 #[test]

@@ -68,6 +68,7 @@ impl TrustedNetworks {
 
     /// Like [`TrustedNetworks::check`], but records nothing.
     pub fn trusts(&self, client: IpAddr) -> bool {
+        raftmq_base::inject_bug!(TrustsEveryAddress => return true);
         let client = client.to_canonical();
         client.is_loopback()
             || self.listed.contains(client)

@@ -74,9 +74,10 @@ impl Epilogue<'_> {
         let (all, port) = (self.all(), self.cluster.members[0].config(GROUP).listen_port);
         let held = format!("{HELD_IP}:{port}");
         self.world.trace.tell(format_args!("the leader holds {held}, and all host name servers"));
+        let access = crate::cluster::name_server_access(&self.cluster.parameters);
         let hosted =
-            NamesrvConfig::from_text("kvConfigPath=/namesrv/kvConfig.json\nrouteSettleMillis=1200")
-                .expect("the settings are right");
+            format!("kvConfigPath=/namesrv/kvConfig.json\nrouteSettleMillis=1200\n{access}");
+        let hosted = NamesrvConfig::from_text(&hosted).expect("the settings are right");
         self.kill(&all);
         kernel::reset();
         self.cluster.edit_files(&all, |file| {

@@ -164,7 +164,7 @@ impl Epilogue<'_> {
         let forget = RemotingCommand::request(request::FORGET_HISTORY)
             .with_ext("brokerName", group_name(GROUP));
         let told = self.client.spawn(async move {
-            clients::remoting().invoke(NAME_SERVER, forget, STEP_LIMIT).await
+            clients::remoting_as_server().invoke(NAME_SERVER, forget, STEP_LIMIT).await
         });
         if !told.await.ok()?.is_ok_and(|answer| answer.code == response::SUCCESS) {
             return self.fail("the name server does not forget the drill");

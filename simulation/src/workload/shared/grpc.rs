@@ -58,10 +58,17 @@ impl Clients {
     /// Starts the proxy.
     pub(super) async fn start_front(&self) -> Arc<FrontEnd> {
         let (name_servers, instance) = (vec![NAME_SERVER.to_owned()], "proxy".to_owned());
-        let options =
-            Options { name_servers, instance, body_bytes_max: 1 << 20, connections_max: 1 };
+        let options = Options {
+            name_servers,
+            instance,
+            body_bytes_max: 1 << 20,
+            connections_max: 1,
+            trusted: crate::cluster::trusted_networks(),
+        };
         let own = self.has(Feature::Accounts).then(|| Credentials::new(INNER_USER, SECRET));
-        let signatures = Signatures { are_required: own.is_some(), checked_by: None, own };
+        // Without the switch, a proxy with credentials asks the groups whether they have accounts.
+        let are_required = own.is_some() && self.cluster.parameters.seed.is_multiple_of(2);
+        let signatures = Signatures { are_required, checked_by: None, own };
         FrontEnd::start(options, None, signatures, 0).await.expect("it has a name server")
     }
 

@@ -12,7 +12,9 @@ mod mqtt;
 mod operator;
 mod remoting;
 mod static_topic;
+mod stranger;
 mod teams;
+mod users;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -29,6 +31,7 @@ use raftmq_net::remoting::{RemotingClient, RemotingCommand};
 use raftmq_protocol::code::{request, response};
 use raftmq_protocol::fastjson::JsonBody as _;
 use raftmq_protocol::route::TopicRouteData;
+use raftmq_state_machine::state::LEVEL;
 use tokio::time::sleep;
 
 use super::message;
@@ -138,6 +141,9 @@ impl Clients {
             self.exchange(),
             self.if_on(Feature::Bystander, self.stand_by()),
             self.if_on(Feature::Accounts, self.revoke_users()),
+            self.if_on(Feature::Rotation, self.rotate_password()),
+            self.if_on(Feature::Stranger, self.intrude()),
+            self.if_on(Feature::RaisedLevel, self.await_level()),
             self.if_on(Feature::GroupSettings, self.change_settings()),
             self.if_on(Feature::GroupSettings, self.fill_state()),
             self.if_on(Feature::Retirement, self.retire()),
@@ -173,6 +179,14 @@ impl Clients {
             self.if_on(Feature::StaticTopic, self.pull_logical(&queue)),
             self.if_on(Feature::AddedGroup, self.add_group()),
         );
+    }
+
+    async fn await_level(&self) {
+        while self.goes_on(1_000).await {
+            if self.leaders_state(|state| state.level()) == Some(LEVEL) {
+                return self.cluster.work.did(Feature::RaisedLevel);
+            }
+        }
     }
 
     /// Consumes each topic forever, from every broker group that appears in its route.

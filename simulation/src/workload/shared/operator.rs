@@ -1,30 +1,21 @@
-//! An operator's work on the first group: users, settings, retirement, and in the end the deletion of everything.
+//! An operator's work on the first group: settings, retirement, and in the end the deletion of everything.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use raftmq_net::remoting::{ClientOptions, RemotingClient, RemotingCommand, signature};
-use raftmq_protocol::code::{request, response};
-use raftmq_protocol::credentials::Credentials;
+use raftmq_net::remoting::RemotingCommand;
+use raftmq_protocol::code::request;
 use raftmq_protocol::names::{is_system_group, is_system_topic};
 use raftmq_state_machine::state::State;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::{Clients, PAUSE, PULLERS, REQUEST_TIMEOUT, TOPICS};
-use crate::clients::SECRET;
+use super::users::{USERS, about_user};
+use super::{Clients, PAUSE, PULLERS, TOPICS};
 use crate::cluster::DRAIN_MS;
 use crate::features::Feature;
 use crate::workload::operator::ask;
 
-const REVOKED: &str = "no member serves a deleted user for longer than the manual says";
 const CLOSED: &str = "a retired group refuses sends";
-/// How long a member may keep serving a deleted user. See `docs/deploy/security.md`.
-const TRUSTED_FOR: Duration = Duration::from_secs(15);
-const USERS: usize = 4;
-
-fn about_user(code: i32, number: usize) -> RemotingCommand {
-    RemotingCommand::request(code).with_ext("username", format!("user-{number}"))
-}
 
 fn setting(line: String) -> RemotingCommand {
     RemotingCommand::request(request::UPDATE_BROKER_CONFIG).with_body(line)
@@ -49,37 +40,6 @@ fn heartbeat_with_filter(least: u32) -> RemotingCommand {
 impl Clients {
     pub(super) fn leaders_state<T>(&self, query: impl FnOnce(&State) -> T) -> Option<T> {
         Some(self.cluster.members[self.cluster.leader(0)?].live(0)?.view.with_state(query))
-    }
-
-    /// Creates and deletes some users, and then tries their credentials on random members.
-    pub(super) async fn revoke_users(&self) {
-        let mut deleted = Vec::new();
-        for number in 0..USERS {
-            let body = format!(r#"{{"password":"{SECRET}","userType":"Super"}}"#);
-            let create = about_user(request::AUTH_CREATE_USER, number).with_body(body);
-            let delete = about_user(request::AUTH_DELETE_USER, number);
-            // One attempt each, because a repeated creation could arrive after the deletion.
-            if self.ask(&self.any_member(0), create, &[]).await.is_some()
-                && self.goes_on(5_000).await
-                && self.ask(&self.any_member(0), delete, &[]).await.is_some()
-            {
-                deleted.push((format!("user-{number}"), Instant::now()));
-            }
-        }
-        let client = RemotingClient::new(ClientOptions::default(), None);
-        while !deleted.is_empty() && self.goes_on(500).await {
-            let (user, deleted_at) = &deleted[self.below(deleted.len())];
-            // Each member serves this request from its local state.
-            let mut look = RemotingCommand::request(request::GET_ALL_TOPIC_CONFIG);
-            signature::sign(&mut look, &Credentials::new(user, SECRET));
-            let (member, after) = (self.any_member(0), deleted_at.elapsed());
-            let answer = client.invoke(&member, look, REQUEST_TIMEOUT).await;
-            if answer.is_ok_and(|answer| answer.code == response::SUCCESS) && after > TRUSTED_FOR {
-                self.cluster
-                    .findings
-                    .report(REVOKED, format!("{member} serves {user} after {after:?}"));
-            }
-        }
     }
 
     /// Lowers and raises limits, and changes a consumer group's mode and filter.

@@ -246,6 +246,8 @@ bugs! {
     MovesKeysUndrained = "moves-keys-undrained",
     /// A member with accounts admits peers that do not prove the servers' secret.
     AdmitsStrangers = "admits-strangers",
+    /// A server without accounts serves every address.
+    TrustsEveryAddress = "trusts-every-address",
 }
 
 thread_local! {

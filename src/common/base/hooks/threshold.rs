@@ -21,6 +21,8 @@ pub enum Threshold {
     TailBytes,
     /// The length of an hour in the settings of retention and of the archive.
     HourMs,
+    /// The feature level up to which a new group rises at once. At the floor it waits, as an upgraded group does.
+    BootstrapLevel,
 }
 
 thread_local! {

@@ -94,7 +94,7 @@ pub async fn raise_in_time(member: Arc<Member>) {
 /// Raises a new group to the highest level that its members know, as soon as all of them are connected. Every leader
 /// does this, until one has succeeded.
 pub async fn begin(member: Arc<Member>, term: Term) {
-    if member.view.level() == LEVEL {
+    if member.view.level() as usize >= threshold!(BootstrapLevel, LEVEL as usize) {
         return;
     }
     let leads = |status: &ReplicaStatus| status.serving && status.term == term;
