@@ -263,10 +263,12 @@ fn two_groups_with_accounts_and_mutual_tls_are_healthy_and_journaled() {
     };
     let ((user, secret), certificate, key) =
         (accounts::operator(accounts::SETTINGS).unwrap(), own.0.display(), own.1.display());
+    let trusted = authority.file.display();
     let arguments = format!(
         "--keep-tls --until-exit --topic T --check 'test $(grep -c acknowledged $RAFTMQ_JOURNAL) = 16' -- sh -ec '
          export RAFTMQ_ACCESS_KEY={user} RAFTMQ_SECRET_KEY={secret}
          raftmq topics && exit 1
+         export TLS_TRUST_CERT_PATH={trusted}
          export TLS_CERT_PATH={certificate} TLS_KEY_PATH={key}
          seq 16 | raftmq produce T
          raftmq topics | grep \"^T  *16 \"
