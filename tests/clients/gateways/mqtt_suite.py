@@ -109,6 +109,9 @@ def the_largest_message_and_its_properties_pass_through_a_follower() -> None:
     equal(device.answer(device.client.publish("large", payload + b"!", 1)), 0x83)
     equal(device.answer(device.client.publish("large", payload, 1, properties=properties)), 0)
     message = device.next_message()
+    # Paho delivers binary data as a memoryview, whose text has no content.
+    received = vars(message.properties)
+    received["CorrelationData"] = bytes(received["CorrelationData"])
     # A subscriber gets a blank for a control character.
     equal((message.payload, str(message.properties)), (payload, str(properties).replace(r"\x02", " ")))
 
